@@ -1,5 +1,5 @@
-// Which test files are quick, and which may share a process. `npm test` runs the quick ones, and `npm run test:long` all
-// others.
+// Which test files are quick, and which may share a process. `npm test` runs the quick ones, `npm run test:long` the
+// long ones, and only the release check the rest.
 
 import { availableParallelism } from 'node:os'
 
@@ -40,7 +40,22 @@ export const SLOW_SUITES: readonly string[] = [
 ]
 
 /** The long files that the release check leaves out, because it runs the same scenarios in their long form. */
-export const SHORT_TORTURE_SUITES: readonly string[] = ['test/system/integration/torture-*.test.ts']
+export const SHORT_TORTURE_SUITES: readonly string[] = ['test/system/integration/torture.test.ts']
+
+/** The files that only the release check runs. Other files may leave some of their cases to it with `IS_RELEASE`. */
+export const RELEASE_SUITES: readonly string[] = [
+  // These run releases before the latest, most of which need their own dependencies.
+  'test/system/release/{backups,cancellation,counter-floors,replacement,retry-memory,transaction-groups,transactions}.test.ts',
+  'test/system/integration/{reservation,values}-rollback.test.ts',
+  // These follow long procedures of the manual.
+  'test/system/integration/{disaster-recovery,member-procedures,production,recovery}.test.ts',
+  // These repeat on real processes, or over another transport, what other files check.
+  'test/partitions/processes.test.ts',
+  'test/system/integration/{auto-removal,exit-statuses}.test.ts',
+  'test/clients/client/dispatcher-failover.test.ts',
+  // This tests the runner of the release check.
+  'test/tooling/ci/release-check.test.ts',
+]
 
 /**
  * Files that run one after another in the same process, so that the sources are loaded and optimized once and not
@@ -63,14 +78,12 @@ export const ISOLATED_SUITES: readonly string[] = [
   'test/server/http/{listeners,watch}.test.ts',
   'test/dynamo/storage/item.test.ts',
   'test/tools/cli/{engine-flags,runtime}.test.ts',
-  'test/tooling/ci/shards.test.ts',
   // Their fake timers would also capture the timers of a storage that a crash test has abandoned.
   'test/server/http/{event-loop-watch,low-priority}.test.ts',
   'test/server/resp/commit-lanes.test.ts',
   // These work in child processes, so sharing saves nothing. Apart, they run beside the tests that wait for nodes.
   'test/simulator/{command-line,seeds}.test.ts',
-  'test/tooling/ci/{fresh-seed,release-check}.test.ts',
-  'test/tooling/bench/requests.test.ts',
+  'test/tooling/ci/release-check.test.ts',
   'test/tooling/mutants/run.test.ts',
   'test/partitions/{command-line,processes}.test.ts',
   'test/server/resp/{clients,cluster,collections,differential,first-use,flush,flush-cache,large-values,libraries,scripts,security,several-keys,small-heap,together.property}.test.ts',

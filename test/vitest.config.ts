@@ -3,31 +3,39 @@
 
 import { globSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
 import { testSeed } from '../scripts/ci/seed.ts'
-import { ISOLATED_SUITES, QUICK_SUITES, SHARING_SUITES, SLOW_SUITES, WORKERS } from './suites.ts'
+import { MUTATED_SOURCES } from '../scripts/mutants/mutant.ts'
+import { ISOLATED_SUITES, QUICK_SUITES, RELEASE_SUITES, SHARING_SUITES, SLOW_SUITES, WORKERS } from './suites.ts'
 
 // A fresh seed is drawn here, so that all workers inherit the same one.
 testSeed()
 
 const root = resolve(import.meta.dirname, '..')
 const quick = globSync(QUICK_SUITES, { cwd: root, exclude: SLOW_SUITES })
-const long = globSync('test/**/*.test.ts', { cwd: root }).filter((file) => !quick.includes(file))
+const long = globSync('test/**/*.test.ts', { cwd: root, exclude: RELEASE_SUITES }).filter(
+  (file) => !quick.includes(file),
+)
 const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES })
 const isSharing = (file: string): boolean => sharing.includes(file)
 const globalSetup = ['scripts/harness/bundled-command.ts']
 
 const config: ViteUserConfig = defineConfig({
   root,
+  plugins: [{ name: 'mutant', enforce: 'pre', load: (file) => MUTATED_SOURCES.get(pathToFileURL(file).href) }],
   test: {
     projects: [
       { extends: true, test: { name: 'quick', include: quick, exclude: sharing } },
       { extends: true, test: { name: 'quick-shared', include: quick.filter(isSharing), isolate: false } },
       { extends: true, test: { name: 'long', include: long, exclude: sharing, globalSetup } },
       { extends: true, test: { name: 'long-shared', include: long.filter(isSharing), isolate: false } },
+      { extends: true, test: { name: 'release', include: [...RELEASE_SUITES], globalSetup } },
     ],
     globals: false,
     setupFiles: ['test/setup.ts'],
+    // The cache knows a module by its file, which a mutant does not change.
+    fsModuleCache: MUTATED_SOURCES.size === 0,
     pool: 'forks',
     maxWorkers: WORKERS,
     reporters: ['default', './scripts/ci/skip-reporter.ts', './scripts/ci/seed-reporter.ts'],

@@ -12,7 +12,7 @@ export interface ScenarioOptions {
   readonly seconds: number
   /** The number of faults of each kind, or 0 to inject faults until `seconds` have passed. */
   readonly cycles: number
-  /** Whether to run the short form that the integration tests use. */
+  /** Whether to run the short form, which takes seconds. */
   readonly short: boolean
   /** A scenario that has a list of crash points tries a random one in this many. By default it tries all. */
   readonly share?: number

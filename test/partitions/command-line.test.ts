@@ -2,19 +2,21 @@
 
 import { expect, test } from 'vitest'
 import { type Ended, runScript } from '../simulator/run-script.ts'
+import { IS_RELEASE } from '../suites.ts'
 import { PROPERTIES } from './properties.ts'
 
 const SLOW = { timeout: 600_000 }
 
 const partitions = (args: string): Promise<Ended> => runScript('test/partitions/run.ts', ...args.split(' '))
 
-test('every property holds, and at least half of its schedules write on both sides', SLOW, async () => {
-  const { status, stdout } = await partitions('--runs 10')
-  expect(status, stdout).toBe(0)
-  const onBothSides = [...stdout.matchAll(/^10 schedules passed; (\d+) of them/gm)].map(([, count]) => Number(count))
-  expect(onBothSides).toHaveLength(PROPERTIES.filter((property) => !property.expectsCounterexample).length)
-  expect(Math.min(...onBothSides)).toBeGreaterThanOrEqual(5)
-})
+if (IS_RELEASE)
+  test('every property holds, and at least half of its schedules write on both sides', SLOW, async () => {
+    const { status, stdout } = await partitions('--runs 10')
+    expect(status, stdout).toBe(0)
+    const onBothSides = [...stdout.matchAll(/^10 schedules passed; (\d+) of them/gm)].map(([, count]) => Number(count))
+    expect(onBothSides).toHaveLength(PROPERTIES.filter((property) => !property.expectsCounterexample).length)
+    expect(Math.min(...onBothSides)).toBeGreaterThanOrEqual(5)
+  })
 
 test('a failure prints its shrunk schedule and its replay', SLOW, async () => {
   const found = await partitions('--mutant last-write-wins --property siblings')
@@ -26,12 +28,13 @@ test('a failure prints its shrunk schedule and its replay', SLOW, async () => {
   expect([found.status, again.status]).toEqual([1, 1])
 })
 
-test('the property of each repair catches a mutant of that repair', SLOW, async () => {
-  const mutants = ['read-repair-off', 'hinted-handoff-off', 'anti-entropy-off']
-  const { status, stdout } = await runScript('scripts/mutants/run.ts', '--partitions', '--jobs', '1', ...mutants)
-  expect(stdout.match(/(?<=caught by )[\w-]+/g)).toEqual(['read-repair', 'hinted-handoff', 'anti-entropy'])
-  expect(status).toBe(0)
-})
+if (IS_RELEASE)
+  test('the property of each repair catches a mutant of that repair', SLOW, async () => {
+    const mutants = ['read-repair-off', 'hinted-handoff-off', 'anti-entropy-off']
+    const { status, stdout } = await runScript('scripts/mutants/run.ts', '--partitions', '--jobs', '1', ...mutants)
+    expect(stdout.match(/(?<=caught by )[\w-]+/g)).toEqual(['read-repair', 'hinted-handoff', 'anti-entropy'])
+    expect(status).toBe(0)
+  })
 
 test.for([
   ['--runs 0', '--runs takes a whole number, 1 or more'],

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { isDetail } from '../../scripts/simulate/one-seed.ts'
+import { IS_RELEASE } from '../suites.ts'
 import { type Ended, runScript } from './run-script.ts'
 
 const simulate = (...args: readonly string[]): Promise<Ended> => runScript('scripts/simulate/run.ts', ...args)
@@ -61,13 +62,14 @@ test("the printed replay command traces a mutant's violation", { timeout: 120_00
   expect(stdout).not.toMatch(/ net data | → node-\d (compare|gossip) /)
 })
 
-test(
-  'the seed in the documented shrink example violates the guarantee that it names',
-  { timeout: 120_000 },
-  async () => {
-    const line = /^npm run simulate -- (--mutant .+) --shrink --guarantee (\w+)/m
-    const [, args = '', guarantee = ''] = line.exec(readFileSync('test/README.md', 'utf8')) ?? []
-    const { status, stdout } = await simulate(...args.split(' '))
-    expect([stdout, status]).toEqual([expect.stringContaining(guarantee), 1])
-  },
-)
+if (IS_RELEASE)
+  test(
+    'the seed in the documented shrink example violates the guarantee that it names',
+    { timeout: 120_000 },
+    async () => {
+      const line = /^npm run simulate -- (--mutant .+) --shrink --guarantee (\w+)/m
+      const [, args = '', guarantee = ''] = line.exec(readFileSync('test/README.md', 'utf8')) ?? []
+      const { status, stdout } = await simulate(...args.split(' '))
+      expect([stdout, status]).toEqual([expect.stringContaining(guarantee), 1])
+    },
+  )

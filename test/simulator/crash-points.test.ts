@@ -8,7 +8,7 @@ import { Judge, replayOf, tableOf, WORKLOADS } from '../../src/simulator/crash-p
 import { IS_RELEASE } from '../suites.ts'
 import { runScript } from './run-script.ts'
 
-/** The crashes of each workload before a release. Other runs take a quarter. */
+/** The crashes of each workload before a release. Other runs take an eighth. */
 const SAMPLES: Readonly<Record<string, number>> = {
   ...{ records: 200, busy: 120, hints: 200, large: 60, filling: 20 },
   ...{ 'records-tiny-files': 120, 'hints-tiny-files': 150, values: 200, compaction: 200 },
@@ -33,7 +33,7 @@ describe('crash points', () => {
     async (workload) => {
       const { operations, metrics } = await judge.baseline(workload)
       const all = await judge.points(workload)
-      const sample = Math.ceil((SAMPLES[workload] ?? NaN) / (IS_RELEASE ? 1 : 4))
+      const sample = Math.ceil((SAMPLES[workload] ?? NaN) / (IS_RELEASE ? 1 : 8))
       const points = await judge.points(workload, sample)
       const failures: string[] = []
       for (const point of points) {

@@ -5,6 +5,7 @@ import { runSeedTask, seedPool, type SeedTask } from '../../scripts/simulate/see
 import { Report } from '../../src/simulator/reports/report.ts'
 import type { SeedResult } from '../../src/simulator/run.ts'
 import { flagsOf, type Workload } from '../../src/simulator/workloads.ts'
+import { IS_RELEASE } from '../suites.ts'
 import { runScript } from './run-script.ts'
 
 // `npm run coverage:simulate` runs more seeds, and in this process, to measure their coverage. A worker is faster.
@@ -27,14 +28,15 @@ async function passing(workload: Workload, count: number, operationsMin: number)
 }
 
 test('ordinary seeds violate nothing, and their failed operations are mostly judged', LIMIT, async () => {
-  const results = await passing('ordinary', 24, 200)
+  const results = await passing('ordinary', IS_RELEASE ? 24 : 4, 200)
   for (const { faultCount } of results) expect(faultCount).toBeGreaterThanOrEqual(10)
   const [, judged, excused] = /G11 failed operations +(\d+) +(\d+)/.exec(new Report(results).text) ?? []
-  expect(Number(judged)).toBeGreaterThan(Number(excused))
+  // In a few seeds, one long fault can outweigh all others.
+  expect(Number(judged)).toBeGreaterThan(IS_RELEASE ? Number(excused) : 0)
 })
 
 test('seeds of counters, sets and maps match the ledger', LIMIT, async () => {
-  for (const { verdicts } of await passing('data-types', 20, 40))
+  for (const { verdicts } of await passing('data-types', IS_RELEASE ? 20 : 3, 40))
     expect(verdicts['G20 ledger: judged']).toBeGreaterThan(0)
 })
 
@@ -66,7 +68,7 @@ test('the loss of every copy of a key is never silent', LIMIT, async () => {
 })
 
 test('atomic seeds are linearizable', LIMIT, async () => {
-  const kinds = (await passing('atomic', 24, 20)).flatMap(({ operations }) => Object.keys(operations))
+  const kinds = (await passing('atomic', IS_RELEASE ? 24 : 8, 20)).flatMap(({ operations }) => Object.keys(operations))
   expect(kinds).toContainEqual(expect.stringContaining('of several keys: some fail'))
   for (const kind of ['guarded steps executed', 'guarded program executed', 'program unknown'])
     expect(kinds).toContain(`atomic ${kind}`)

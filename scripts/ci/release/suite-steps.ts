@@ -1,13 +1,13 @@
-// Divides the test files among steps of the release check. By default they have only the files whose cases differ from
-// those of `.ci/run`, which comes before the release check.
+// Divides the test files among steps of the release check. By default they have only the files that `.ci/run`, which
+// comes before the release check, leaves out or runs with other cases.
 
 import { globSync } from 'node:fs'
-import { SHORT_TORTURE_SUITES } from '../../../test/suites.ts'
+import { RELEASE_SUITES, SHORT_TORTURE_SUITES } from '../../../test/suites.ts'
 import { type Planning, scriptStep } from './planning.ts'
 import type { Step } from './step.ts'
 import type { Tree } from './tree.ts'
 
-const VITEST = [
+export const VITEST: readonly string[] = [
   'test/vitest.config.ts',
   'test/setup.ts',
   'test/tsconfig.json',
@@ -37,28 +37,29 @@ const GROUPS: readonly Group[] = [
     pattern: 'dynamo/storage/{every-disk-fault,crash-in-corruption}',
     inputs: VITEST,
   },
-  { name: 'engine', minutes: [3, 9], pattern: '{core,dynamo,extensions}/**/*', inputs: VITEST },
-  { name: 'scenarios', minutes: [1, 21], pattern: 'system/scenarios/**/*', inputs: VITEST },
-  { name: 'simulator', minutes: [6, 19], pattern: 'simulator/**/*', inputs: ALL_CODE },
-  { name: 'partitions', minutes: [8, 8], pattern: 'partitions/*', inputs: ALL_CODE },
+  { name: 'engine', minutes: [6, 9], pattern: '{core,dynamo,extensions}/**/*', inputs: VITEST },
+  { name: 'scenarios', minutes: [3, 21], pattern: 'system/scenarios/**/*', inputs: VITEST },
+  { name: 'simulator', minutes: [16, 19], pattern: 'simulator/**/*', inputs: ALL_CODE },
+  { name: 'partitions', minutes: [12, 12], pattern: 'partitions/*', inputs: ALL_CODE },
   { name: 'upgrades', minutes: [18, 18], pattern: 'system/integration/upgrade', inputs: ALL_CODE },
   { name: 'package', minutes: [7, 7], pattern: 'system/integration/{package,production}', inputs: 'checkout' },
-  { name: 'system', minutes: [4, 28], pattern: 'system/**/*', inputs: ALL_CODE },
-  { name: 'server', minutes: [2, 10], pattern: '{server,support}/**/*', inputs: ALL_CODE },
-  { name: 'clients', minutes: [3, 18], pattern: '{clients,tools}/**/*', inputs: ALL_CODE },
-  { name: 'rest', minutes: [5, 20], pattern: '**/*', inputs: 'checkout' },
+  { name: 'system', minutes: [24, 36], pattern: 'system/**/*', inputs: ALL_CODE },
+  { name: 'server', minutes: [3, 10], pattern: '{server,support}/**/*', inputs: ALL_CODE },
+  { name: 'clients', minutes: [9, 18], pattern: '{clients,tools}/**/*', inputs: ALL_CODE },
+  { name: 'rest', minutes: [20, 30], pattern: '**/*', inputs: 'checkout' },
 ]
 
 export function suiteSteps({ tree, isWhole }: Planning): Step[] {
   // The torture steps run the same scenarios in their long form.
   const taken = new Set(globSync(SHORT_TORTURE_SUITES, { cwd: tree.root }))
+  const notInCi = new Set(globSync(RELEASE_SUITES, { cwd: tree.root }))
   return GROUPS.flatMap(({ name, minutes, pattern, inputs }) => {
     const all = globSync(`test/${pattern}.test.ts`, { cwd: tree.root })
       .filter((file) => !taken.has(file))
       .filter((file) => inputs === 'checkout' || !NAMES_A_PAGE.test(tree.textOf(file)))
     if (all.length === 0) throw new Error(`the suite group "${name}" has no file; change its pattern ${pattern}`)
     for (const file of all) taken.add(file)
-    const files = all.filter((file) => isWhole || differsFromCi(file, tree)).sort()
+    const files = all.filter((file) => isWhole || notInCi.has(file) || differsFromCi(file, tree)).sort()
     // Without a file, vitest would run all of them.
     if (files.length === 0) return []
     const step = scriptStep(

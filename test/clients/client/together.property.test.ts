@@ -20,6 +20,7 @@ import {
 import { COMBINED_UPDATE_BYTES_MAX, COMBINED_WRITES_MAX } from '../../../src/core/combined-writes.ts'
 import { COLLECTION_BYTES_MAX } from '../../../src/core/data-types/collection.ts'
 import { startNode, StoppedClock } from '../../server/http/in-memory-node.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import { type Delivery, refusal, repeatingProxy } from './repeating-proxy.ts'
 import { serve } from './served-node.ts'
 
@@ -99,7 +100,7 @@ async function compare(caller: fc.Arbitrary<Caller>): Promise<number> {
       clock.nowMs += thenMs
     }
   })
-  await fc.assert(property, { numRuns: 20, endOnFailure: true })
+  await fc.assert(property, { numRuns: IS_RELEASE ? 20 : 8, endOnFailure: true })
   return sharedMax
 }
 
@@ -405,7 +406,7 @@ describe('calls on a busy key', () => {
         }
       },
     )
-    await fc.assert(property, { numRuns: opener === 'atomic' ? 60 : 25, endOnFailure: true })
+    await fc.assert(property, { numRuns: (opener === 'atomic' ? 60 : 25) / (IS_RELEASE ? 1 : 2.5), endOnFailure: true })
   })
 
   const EVERY_CALL = OPENERS.flatMap((opener) => Object.keys(KEY_CALLS[opener]).map((name) => ({ opener, name })))

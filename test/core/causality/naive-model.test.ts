@@ -3,12 +3,13 @@
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { IS_RELEASE } from '../../suites.ts'
 import { RULES } from './model-replica.ts'
 import { World } from './naive-model.ts'
 import { TOMBSTONES, EVERYTHING, LOST_DISKS, steps } from './schedules.ts'
 import { travelsByContext, VARIANTS } from './variants.ts'
 
-const runs = Number(process.env.CAUSALITY_RUNS ?? 600)
+const runs = Number(process.env.CAUSALITY_RUNS ?? (IS_RELEASE ? 600 : 200))
 const replay = {
   ...(process.env.CAUSALITY_SEED && { seed: Number(process.env.CAUSALITY_SEED) }),
   ...(process.env.CAUSALITY_PATH && { path: process.env.CAUSALITY_PATH }),

@@ -10,9 +10,10 @@ import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
 import type { KeyState } from '../../../src/core/causality/key-state.ts'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
 import { A, B, NOW_MS, version, write } from '../replica/memory-primary.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import { MEMBERS, type MemberScript, play, type Played, type Script } from './scripted-replicas.ts'
 
-const RUNS = Number(process.env['QUORATE_FAST_PATH_RUNS'] ?? 500)
+const RUNS = Number(process.env['QUORATE_FAST_PATH_RUNS'] ?? (IS_RELEASE ? 500 : 200))
 
 function written(actor: string, counter: number, text: string | null, atMs: number, ttlMs?: number): KeyState {
   const earlier = Array.from({ length: counter - 1 }, (_, at) => ({ actor, counter: at + 1 }))

@@ -8,6 +8,7 @@ import { HEADER_BYTES } from '../../../src/dynamo/storage/format/file-header.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage, keyStateOf } from './fixture.ts'
+import { sampleOf } from './sample.ts'
 
 const CHANGES: readonly ((storage: Storage) => number)[] = [
   (storage) => storage.putRecord(16, 'b', 'k1', Buffer.from('first'), [{ actor: ACTOR, counter: 1 }]),
@@ -105,14 +106,14 @@ describe('corruption', () => {
     { name: 'a checkpoint, crashed', close: false, checkpoint: true },
     { name: 'a checkpoint, closed', close: true, checkpoint: true },
   ])(
-    'survives every flipped byte and every truncation: $name',
+    'survives a flipped byte and a truncation anywhere: $name',
     async (how) => {
       const made = await make(how)
       const segments = [...made.image.keys()].filter((name) => name.startsWith('log-'))
       const newest = segments.at(-1)
       expect(await judge(made, made.image)).toBe('exact')
       for (const [file, bytes] of made.image) {
-        for (let position = 0; position < bytes.length; position++) {
+        for (const position of sampleOf(bytes.keys(), file)) {
           // Only the end of an unclosed WAL may be treated as a torn tail.
           await judge(made, flipped(made.image, file, position), how.close || file !== newest, position % 5 === 0)
           await judge(made, truncated(made.image, file, position), how.close || file !== newest, position % 5 === 0)

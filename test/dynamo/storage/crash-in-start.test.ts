@@ -6,6 +6,7 @@ import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { HEADER_BYTES } from '../../../src/dynamo/storage/format/file-header.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { contentOf, openStorage } from './fixture.ts'
 
@@ -87,10 +88,10 @@ async function startThatDies(disk: CrashDisk, dieAt: number): Promise<Storage | 
 }
 
 const CRASH_EFFECTS = [
-  ['killed', 'killed'],
   ['killed', 'power cut'],
+  ['killed', 'killed'],
   ['power cut', 'power cut'],
-] as const
+].slice(0, IS_RELEASE ? undefined : 1)
 
 describe.each(Object.entries(RUNS))('%s', (_, begin) => {
   test.each(CRASH_EFFECTS)('one start crashes (%s), then the next one (%s)', { timeout: 120_000 }, async (...hows) => {

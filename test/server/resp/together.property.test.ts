@@ -16,9 +16,10 @@ import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { RedisCounters } from '../../../src/support/telemetry/traffic.ts'
 import { startCluster, StoppedClock, type TestNode } from '../http/in-memory-node.ts'
 import { RawClient, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const CONNECTIONS = 15
-const RUNS = { numRuns: 12, endOnFailure: true }
+const RUNS = { numRuns: IS_RELEASE ? 12 : 4, endOnFailure: true }
 /** A heartbeat in flight while the clocks move must not look like skew. */
 const TIMINGS = { ...DEFAULT_TIMINGS, heartbeatMs: 100, failureTimeoutMs: 30_000, clockBoundMs: 3_600_000 }
 const DATABASES = { atomic: 0, cache: 1 }

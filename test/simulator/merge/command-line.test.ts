@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { simulateMerge } from '../../../src/tools/cli/merge-simulation.ts'
 import { type Ended, runScript } from '../run-script.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const folder = { path: '' }
 beforeAll(() => void (folder.path = mkdtempSync(join(tmpdir(), 'quorate-merge-'))))
@@ -78,23 +79,24 @@ describe('the guide', { timeout: 180_000 }, () => {
   })
 })
 
-describe('a CommonJS module', { timeout: 180_000 }, () => {
-  const UNION = '(siblings) => [...new Set(siblings.flat())].sort()'
-  /** The report says that these were found, because the default `lost` would accept every value. */
-  const LOST = '(edits) => edits.map(({ id }) => id)'
+if (IS_RELEASE)
+  describe('a CommonJS module', { timeout: 180_000 }, () => {
+    const UNION = '(siblings) => [...new Set(siblings.flat())].sort()'
+    /** The report says that these were found, because the default `lost` would accept every value. */
+    const LOST = '(edits) => edits.map(({ id }) => id)'
 
-  test.for([
-    [
-      'from tsc',
-      `Object.defineProperty(exports, '__esModule', { value: true }); exports.default = ${UNION}; exports.lost = ${LOST}`,
-    ],
-    ['from a bundler', `module.exports = Object.assign({}, { __esModule: true, default: ${UNION}, lost: ${LOST} })`],
-    ['that is the function', `module.exports = Object.assign(${UNION}, { lost: ${LOST} })`],
-  ])('%s is loaded with all its exports', async ([, source = '']) => {
-    const { stdout } = await runScript('scripts/simulate/run.ts', '--merge', fileWith(source, 'cjs'), '--seed', '1')
-    expect(stdout).toMatch(/converges {2}yes.*lost +(\d+) of \1 acknowledged/s)
+    test.for([
+      [
+        'from tsc',
+        `Object.defineProperty(exports, '__esModule', { value: true }); exports.default = ${UNION}; exports.lost = ${LOST}`,
+      ],
+      ['from a bundler', `module.exports = Object.assign({}, { __esModule: true, default: ${UNION}, lost: ${LOST} })`],
+      ['that is the function', `module.exports = Object.assign(${UNION}, { lost: ${LOST} })`],
+    ])('%s is loaded with all its exports', async ([, source = '']) => {
+      const { stdout } = await runScript('scripts/simulate/run.ts', '--merge', fileWith(source, 'cjs'), '--seed', '1')
+      expect(stdout).toMatch(/converges {2}yes.*lost +(\d+) of \1 acknowledged/s)
+    })
   })
-})
 
 describe('a custom merge', { timeout: 180_000 }, () => {
   test('that concatenates does not converge, and the report shows the broken law', async () => {

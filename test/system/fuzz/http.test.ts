@@ -14,24 +14,26 @@ import { conversationsOf } from '../../../scripts/fuzz/http/requests.ts'
 import { fuzzHttp } from '../../../scripts/fuzz/http/run.ts'
 import { conversation } from '../../../scripts/fuzz/http/conversation.ts'
 import { runScript } from '../../simulator/run-script.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const SEED = testSeed()
 
-it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, { timeout: 120_000 }, async () => {
-  const lines: string[] = []
-  const failures = await fuzzHttp({
-    executions: 1000,
-    seconds: Infinity,
-    cpuMsMax: Infinity,
-    seed: SEED,
-    printStatus: (line) => lines.push(line),
-    keeps: false,
+if (IS_RELEASE)
+  it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, { timeout: 120_000 }, async () => {
+    const lines: string[] = []
+    const failures = await fuzzHttp({
+      executions: 1000,
+      seconds: Infinity,
+      cpuMsMax: Infinity,
+      seed: SEED,
+      printStatus: (line) => lines.push(line),
+      keeps: false,
+    })
+    expect(failures, lines.join('\n')).toBe(0)
+    // The generators must reach a range of successful and failing outcomes.
+    for (const kind of ['grammar 200', 'grammar 201', 'grammar 204', 'mutated 400', 'grammar 404', 'grammar 405'])
+      expect(lines.join('\n')).toContain(`${kind}: `)
   })
-  expect(failures, lines.join('\n')).toBe(0)
-  // The generators must reach a range of successful and failing outcomes.
-  for (const kind of ['grammar 200', 'grammar 201', 'grammar 204', 'mutated 400', 'grammar 404', 'grammar 405'])
-    expect(lines.join('\n')).toContain(`${kind}: `)
-})
 
 // The only member cannot leave, be removed or lose a copy, a key or its bucket may not be what an operation needs, and
 // a lease token or a snapshot's id cannot be made up. These problems therefore count as reaching the handler.

@@ -9,6 +9,7 @@ import type { PairResult, QuorumResult } from '../../../src/tools/cli/bench/quor
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const TEST_MS = 180_000
 const SCOPES = { admin: 'admin', writer: 'write:*', reader: 'read:*' }
@@ -50,23 +51,24 @@ function pairsIn({ stdout }: Ran): readonly PairResult[] {
   return (JSON.parse(stdout) as QuorumResult).quorums
 }
 
-test(
-  'over slow links, reads are stale at R = W = 1 and never where the quorums overlap',
-  { timeout: TEST_MS },
-  async () => {
-    await ask('PUT', '/v1/kv/notes/mine', { kept: true })
-    await ask('PUT', '/v1/dev/links', { delayMs: 400 })
-    onTestFinished(async () => void (await ask('PUT', '/v1/dev/links', {})))
-    const ran = await bench('--json', '--bucket', 'notes')
-    expect(ran.status, ran.stderr).toBe(0)
-    const pairs = pairsIn(ran)
-    expect(pairs.filter(({ reads }) => reads >= 4)).toHaveLength(9)
-    expect(pairs.find(({ r, w }) => r === 'one' && w === 'one')?.stale).toBeGreaterThan(0)
-    expect(pairs.filter(({ r, w }) => SIZES[r] + SIZES[w] > 3).map(({ stale }) => stale)).toEqual([0, 0, 0, 0, 0, 0])
-    await ask('PUT', '/v1/dev/links', {})
-    expect(JSON.parse(await ask('GET', '/v1/kv/notes?r=all'))).toMatchObject({ keys: ['mine'] })
-  },
-)
+if (IS_RELEASE)
+  test(
+    'over slow links, reads are stale at R = W = 1 and never where the quorums overlap',
+    { timeout: TEST_MS },
+    async () => {
+      await ask('PUT', '/v1/kv/notes/mine', { kept: true })
+      await ask('PUT', '/v1/dev/links', { delayMs: 400 })
+      onTestFinished(async () => void (await ask('PUT', '/v1/dev/links', {})))
+      const ran = await bench('--json', '--bucket', 'notes')
+      expect(ran.status, ran.stderr).toBe(0)
+      const pairs = pairsIn(ran)
+      expect(pairs.filter(({ reads }) => reads >= 4)).toHaveLength(9)
+      expect(pairs.find(({ r, w }) => r === 'one' && w === 'one')?.stale).toBeGreaterThan(0)
+      expect(pairs.filter(({ r, w }) => SIZES[r] + SIZES[w] > 3).map(({ stale }) => stale)).toEqual([0, 0, 0, 0, 0, 0])
+      await ask('PUT', '/v1/dev/links', {})
+      expect(JSON.parse(await ask('GET', '/v1/kv/notes?r=all'))).toMatchObject({ keys: ['mine'] })
+    },
+  )
 
 test.for([
   ['single', { n: 1, mode: 'lww' }, 'each key has one replica'],

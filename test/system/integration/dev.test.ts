@@ -11,6 +11,7 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { listenIfFree } from '../../../src/tools/cli/processes/free-ports.ts'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const READY_MS = 60_000
@@ -135,27 +136,28 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     expect(second.nodes.filter(({ pid }) => alive(pid))).toEqual([])
   })
 
-  it('starts all members of its folder, and fewer only if every key keeps a quorum', async () => {
-    const basePort = await freeBasePort(6)
-    const data = newFolder()
-    const start = (nodes: number | null) => dev(nodes, basePort, '--data', data, '--', '--partitions', '16')
-    const stop = async (cluster: Cluster): Promise<void> => {
-      cluster.process.kill('SIGTERM')
-      expect(await cluster.exited).toBe(0)
-    }
-    await stop(await start(6))
-    await expect(start(2)).rejects.toThrow(/ended with 1: .*no quorum.*--nodes 6.*--data \S+-2\n/s)
+  if (IS_RELEASE)
+    it('starts all members of its folder, and fewer only if every key keeps a quorum', async () => {
+      const basePort = await freeBasePort(6)
+      const data = newFolder()
+      const start = (nodes: number | null) => dev(nodes, basePort, '--data', data, '--', '--partitions', '16')
+      const stop = async (cluster: Cluster): Promise<void> => {
+        cluster.process.kill('SIGTERM')
+        expect(await cluster.exited).toBe(0)
+      }
+      await stop(await start(6))
+      await expect(start(2)).rejects.toThrow(/ended with 1: .*no quorum.*--nodes 6.*--data \S+-2\n/s)
 
-    const all = await start(null)
-    expect([all.nodes.length, all.stderr()]).toEqual([6, expect.not.stringContaining('quorum')])
-    expect((await runCli(['cluster', 'leave', 'node-1', '--wait', '--url', all.nodes[0]!.url])).status).toBe(0)
-    await stop(all)
+      const all = await start(null)
+      expect([all.nodes.length, all.stderr()]).toEqual([6, expect.not.stringContaining('quorum')])
+      expect((await runCli(['cluster', 'leave', 'node-1', '--wait', '--url', all.nodes[0]!.url])).status).toBe(0)
+      await stop(all)
 
-    const fewer = await start(5)
-    expect(fewer.nodes.map(({ name }) => name)).toEqual(['node-0', 'node-2', 'node-3', 'node-4'])
-    expect(fewer.stderr()).toMatch(/node-1 is not a member.*without node-5, every key still has a quorum/s)
-    await stop(fewer)
-  })
+      const fewer = await start(5)
+      expect(fewer.nodes.map(({ name }) => name)).toEqual(['node-0', 'node-2', 'node-3', 'node-4'])
+      expect(fewer.stderr()).toMatch(/node-1 is not a member.*without node-5, every key still has a quorum/s)
+      await stop(fewer)
+    })
 
   it('names the option that allows more time when it gives up', { timeout: 120_000 }, async () => {
     const data = mkdtempSync(join(tmpdir(), 'quorate-dev-'))

@@ -21,6 +21,7 @@ import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { RECEIPT } from '../../server/http/in-memory-node.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import { keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 200_000 })
@@ -410,67 +411,68 @@ describe('while processes are killed', () => {
     expect(await contents(to, 'late')).toEqual(await contents(from, 'late'))
   })
 
-  test('a mirror loses nothing and adds no sibling while it and nodes of both sides are killed', async () => {
-    // A mirror sends the same requests to an lww bucket as to an atomic one.
-    const MODES = ['siblings', 'atomic'] as const
-    const keys = keysUpTo(60)
-    for (const conflict of MODES) await filled(conflict, keys, { conflict })
-    const write = async (mode: string, key: string, dice: number): Promise<unknown> => {
-      const bucket = from.bucket(mode)
-      if (dice < 0.2) return bucket.delete(key)
-      if (dice < 0.3 && mode !== 'siblings') return bucket.touch(key, 3600 + dice)
-      // A blind write adds a sibling, and few distinct values make keys return to earlier ones.
-      const options = { ttl: pick([null, null, '1h', '200ms']), meta: { m: pick(['a', 'b']) } }
-      return bucket.set(key, pick([1, 2, 3]), dice < 0.6 ? { ...options, context: null } : options)
-    }
-    const stop = new AbortController()
-    onTestFinished(() => stop.abort())
-    const writing = (async () => {
-      for (; !stop.signal.aborted; await delay(100))
-        await Promise.all(keysUpTo(10).map(() => write(pick(MODES), pick(keys), Math.random()))).catch(
-          (error: unknown) => {
-            if (!(error instanceof UnavailableError)) throw error
-          },
-        )
-    })()
-    const start = (): Mirror[] => MODES.map((mode) => new Mirror(mode, '--metrics-port', '0'))
-    let mirrors = start()
-    const progress = async (): Promise<void> => {
-      for (const mirror of mirrors) {
-        const before = await mirror.metric('keys_total')
-        await expect.poll(() => mirror.metric('keys_total'), POLL).toBeGreaterThan(before)
+  if (IS_RELEASE)
+    test('a mirror loses nothing and adds no sibling while it and nodes of both sides are killed', async () => {
+      // A mirror sends the same requests to an lww bucket as to an atomic one.
+      const MODES = ['siblings', 'atomic'] as const
+      const keys = keysUpTo(60)
+      for (const conflict of MODES) await filled(conflict, keys, { conflict })
+      const write = async (mode: string, key: string, dice: number): Promise<unknown> => {
+        const bucket = from.bucket(mode)
+        if (dice < 0.2) return bucket.delete(key)
+        if (dice < 0.3 && mode !== 'siblings') return bucket.touch(key, 3600 + dice)
+        // A blind write adds a sibling, and few distinct values make keys return to earlier ones.
+        const options = { ttl: pick([null, null, '1h', '200ms']), meta: { m: pick(['a', 'b']) } }
+        return bucket.set(key, pick([1, 2, 3]), dice < 0.6 ? { ...options, context: null } : options)
       }
-    }
-    await progress()
-    const node = pick([0, 1, 2])
-    const survivor = target.node((node + 1) % 3).url
-    await Promise.all([source.kill(node), target.kill(node)])
-    // A page's cursor is stored before the next page is written, and a new key cannot be on the first page.
-    for (const mode of MODES) await from.bucket(mode).set('new', 1)
-    for (const mode of MODES) await expect.poll(() => storedTexts(survivor, mode, 'new'), POLL).toContain('1')
-    await Promise.all(mirrors.map((mirror) => mirror.kill()))
-    mirrors = start()
-    await progress()
-    stop.abort()
-    await Promise.all([writing, source.restart(node), target.restart(node)])
-    const names = (text: string): Set<string> => new Set(text.match(/quorate_mirror_\w+/g))
-    for (const [at, mode] of MODES.entries()) {
-      const mirror = mirrors[at]!
-      await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
-      await vi.waitFor(async () => {
-        const wanted = await contents(from, mode)
-        expect(await contents(to, mode)).toEqual(wanted)
-        expect(Math.max(...Object.values(wanted).map(({ length }) => length)) > 1).toBe(mode === 'siblings')
-      }, POLL)
-      expect(names(await mirror.metrics())).toEqual(
-        names(readFileSync(`${import.meta.dirname}/../../../docs/operations/mirror.md`, 'utf8')),
-      )
-      expect(await mirror.metric('full_copies_total'), mirror.output).toBe(0)
-      expect(await mirror.kill('SIGTERM')).toBe(0)
-      expect(await mirrorUntilSettled(mode)).toMatchObject({ inDoubt: 0 })
-      expect(await contents(to, mode)).toEqual(await contents(from, mode))
-    }
-  })
+      const stop = new AbortController()
+      onTestFinished(() => stop.abort())
+      const writing = (async () => {
+        for (; !stop.signal.aborted; await delay(100))
+          await Promise.all(keysUpTo(10).map(() => write(pick(MODES), pick(keys), Math.random()))).catch(
+            (error: unknown) => {
+              if (!(error instanceof UnavailableError)) throw error
+            },
+          )
+      })()
+      const start = (): Mirror[] => MODES.map((mode) => new Mirror(mode, '--metrics-port', '0'))
+      let mirrors = start()
+      const progress = async (): Promise<void> => {
+        for (const mirror of mirrors) {
+          const before = await mirror.metric('keys_total')
+          await expect.poll(() => mirror.metric('keys_total'), POLL).toBeGreaterThan(before)
+        }
+      }
+      await progress()
+      const node = pick([0, 1, 2])
+      const survivor = target.node((node + 1) % 3).url
+      await Promise.all([source.kill(node), target.kill(node)])
+      // A page's cursor is stored before the next page is written, and a new key cannot be on the first page.
+      for (const mode of MODES) await from.bucket(mode).set('new', 1)
+      for (const mode of MODES) await expect.poll(() => storedTexts(survivor, mode, 'new'), POLL).toContain('1')
+      await Promise.all(mirrors.map((mirror) => mirror.kill()))
+      mirrors = start()
+      await progress()
+      stop.abort()
+      await Promise.all([writing, source.restart(node), target.restart(node)])
+      const names = (text: string): Set<string> => new Set(text.match(/quorate_mirror_\w+/g))
+      for (const [at, mode] of MODES.entries()) {
+        const mirror = mirrors[at]!
+        await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
+        await vi.waitFor(async () => {
+          const wanted = await contents(from, mode)
+          expect(await contents(to, mode)).toEqual(wanted)
+          expect(Math.max(...Object.values(wanted).map(({ length }) => length)) > 1).toBe(mode === 'siblings')
+        }, POLL)
+        expect(names(await mirror.metrics())).toEqual(
+          names(readFileSync(`${import.meta.dirname}/../../../docs/operations/mirror.md`, 'utf8')),
+        )
+        expect(await mirror.metric('full_copies_total'), mirror.output).toBe(0)
+        expect(await mirror.kill('SIGTERM')).toBe(0)
+        expect(await mirrorUntilSettled(mode)).toMatchObject({ inDoubt: 0 })
+        expect(await contents(to, mode)).toEqual(await contents(from, mode))
+      }
+    })
 
   test('a consumer whose node is killed goes on through another, misses nothing and gets no key again', async () => {
     const bucket = await filled('feed', keysUpTo(300), { conflict: 'lww' })

@@ -29,6 +29,7 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { linksOf } from '../../tooling/docs/markdown.ts'
 import { registryEnvironment } from '../../helpers/registry.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import {
   EVERY_ENTRY_POINT,
   EXPRESS_APP,
@@ -321,7 +322,8 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
   beforeAll(async () => {
     cluster = await startCluster({ nodes: 1 })
     lend('@types/node')
-    tools = join(await newProject('tools', '--ignore-scripts', 'esbuild@^0.28.0', 'jest@^30.0.0'), 'node_modules')
+    const packages = ['esbuild@^0.28.0', ...(IS_RELEASE ? ['jest@^30.0.0'] : [])]
+    tools = join(await newProject('tools', '--ignore-scripts', ...packages), 'node_modules')
   }, TIMEOUT_MS)
   afterAll(() => cluster.stop())
 
@@ -347,36 +349,39 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
       expect(await run(project, process.execPath, file)).toBe('true true false true false\n')
   })
 
-  it.for([
-    ['jest', []],
-    ['jest', ['--fakeTimers={"enableGlobally":true}']],
-    ['vitest', ['run', '--globals']],
-  ] as const)('work in a test that %s %j runs with fake timers', async ([runner, flags]) => {
-    const isJest = runner === 'jest'
-    const name = isJest ? 'jest.test.js' : 'vitest.test.mjs'
-    writeFileSync(join(project, name), isJest ? TEST_FILE.jest : TEST_FILE.vitest)
-    const command = join(isJest ? tools : join(ROOT, 'node_modules'), '.bin', runner)
-    await expect(run(project, command, ...flags, name)).resolves.toBeDefined()
-  })
+  if (IS_RELEASE)
+    it.for([
+      ['jest', []],
+      ['jest', ['--fakeTimers={"enableGlobally":true}']],
+      ['vitest', ['run', '--globals']],
+    ] as const)('work in a test that %s %j runs with fake timers', async ([runner, flags]) => {
+      const isJest = runner === 'jest'
+      const name = isJest ? 'jest.test.js' : 'vitest.test.mjs'
+      writeFileSync(join(project, name), isJest ? TEST_FILE.jest : TEST_FILE.vitest)
+      const command = join(isJest ? tools : join(ROOT, 'node_modules'), '.bin', runner)
+      await expect(run(project, command, ...flags, name)).resolves.toBeDefined()
+    })
 
-  it.runIf(process.platform === 'linux')('say on Node 20 that a test cluster needs a newer Node', async () => {
-    const node20 = await installNode('20.19.0')
-    const program = "import('quorate/testing').then(({ startCluster }) => startCluster())"
-    await expect(run(project, node20, '-e', program)).rejects.toThrow(/needs Node [\d.]+ or newer/)
-  })
+  if (IS_RELEASE)
+    it.runIf(process.platform === 'linux')('say on Node 20 that a test cluster needs a newer Node', async () => {
+      const node20 = await installNode('20.19.0')
+      const program = "import('quorate/testing').then(({ startCluster }) => startCluster())"
+      await expect(run(project, node20, '-e', program)).rejects.toThrow(/needs Node [\d.]+ or newer/)
+    })
 
-  it.runIf(process.platform === 'linux')('run on Node 22, where the server says that it needs Node 24', async () => {
-    const node22 = await installNode('22.19.0')
-    expect(await compile({ 'main.mts': EVERY_ENTRY_POINT, 'main.cts': EVERY_ENTRY_POINT })).toBe('')
-    expect(await run(project, node22, 'main.cjs', process.execPath)).toBe(OUTPUT)
-    await expect(run(project, node22, 'main.mjs')).rejects.toThrow('a Quorate node needs Node 24 or newer')
-    await expect(run(project, node22, 'node_modules/.bin/quorate', 'start')).rejects.toThrow('needs Node 24 or newer')
-    // This stands for the package `node`, which the message recommends.
-    mkdirSync(join(project, 'node_modules/node/bin'), { recursive: true })
-    writeFileSync(join(project, 'node_modules/node/package.json'), JSON.stringify({ version: process.versions.node }))
-    symlinkSync(process.execPath, join(project, 'node_modules/node/bin/node'))
-    expect(await run(project, node22, 'main.mjs')).toBe(OUTPUT)
-  })
+  if (IS_RELEASE)
+    it.runIf(process.platform === 'linux')('run on Node 22, where the server says that it needs Node 24', async () => {
+      const node22 = await installNode('22.19.0')
+      expect(await compile({ 'main.mts': EVERY_ENTRY_POINT, 'main.cts': EVERY_ENTRY_POINT })).toBe('')
+      expect(await run(project, node22, 'main.cjs', process.execPath)).toBe(OUTPUT)
+      await expect(run(project, node22, 'main.mjs')).rejects.toThrow('a Quorate node needs Node 24 or newer')
+      await expect(run(project, node22, 'node_modules/.bin/quorate', 'start')).rejects.toThrow('needs Node 24 or newer')
+      // This stands for the package `node`, which the message recommends.
+      mkdirSync(join(project, 'node_modules/node/bin'), { recursive: true })
+      writeFileSync(join(project, 'node_modules/node/package.json'), JSON.stringify({ version: process.versions.node }))
+      symlinkSync(process.execPath, join(project, 'node_modules/node/bin/node'))
+      expect(await run(project, node22, 'main.mjs')).toBe(OUTPUT)
+    })
 
   it('load nothing of the server', async () => {
     writeFileSync(join(project, 'loaded.mjs'), LOADED_FILES)

@@ -10,6 +10,7 @@ import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { put, scratchDirectory, StartedNode, WITHIN_MS } from '../../tools/cli/started-node.ts'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const WITHIN = { timeout: 300_000 }
 /** Short heartbeats speed up membership changes, but make a member unreachable when it stalls for half a second. */
@@ -144,43 +145,44 @@ test('a first member without data rejoins, and killing the supervisor leaves no 
   await until('the members have exited', () => !pidsOf(node).some(isRunning), WITHIN_MS)
 })
 
-test('a node goes from one process to three and back without losing a key', WITHIN, async () => {
-  const flags = { ...SMALL, data: scratchDirectory() }
-  const keys = Array.from({ length: 60 }, (_, index) => `/v1/kv/single/${index}`)
-  const expectKeys = async (url: string): Promise<void> => {
-    for (const key of keys) await expectValue(url, key, key)
-  }
-  const one = new StartedNode(flags)
-  let url = await one.ready()
-  expect((await runCli(['bucket', 'single', 'n=1', 'r=1', 'w=1', '--url', url])).status).toBe(0)
-  for (const key of keys) expect((await fetch(url + key, { method: 'PUT', body: key })).status).toBe(201)
-  await one.terminate()
+if (IS_RELEASE)
+  test('a node goes from one process to three and back without losing a key', WITHIN, async () => {
+    const flags = { ...SMALL, data: scratchDirectory() }
+    const keys = Array.from({ length: 60 }, (_, index) => `/v1/kv/single/${index}`)
+    const expectKeys = async (url: string): Promise<void> => {
+      for (const key of keys) await expectValue(url, key, key)
+    }
+    const one = new StartedNode(flags)
+    let url = await one.ready()
+    expect((await runCli(['bucket', 'single', 'n=1', 'r=1', 'w=1', '--url', url])).status).toBe(0)
+    for (const key of keys) expect((await fetch(url + key, { method: 'PUT', body: key })).status).toBe(201)
+    await one.terminate()
 
-  const three = new StartedNode({ ...flags, processes: 3 })
-  url = await three.ready()
-  await expectKeys(url)
-  await settled(url, ['n', 'n.p2', 'n.p3'])
-  await three.terminate()
+    const three = new StartedNode({ ...flags, processes: 3 })
+    url = await three.ready()
+    await expectKeys(url)
+    await settled(url, ['n', 'n.p2', 'n.p3'])
+    await three.terminate()
 
-  const refused = new StartedNode(flags)
-  expect(await refused.ended).toBe(1)
-  expect(refused.stderr).toContain('Start with --processes 3, run "quorate cluster leave --wait n.p2 n.p3"')
+    const refused = new StartedNode(flags)
+    expect(await refused.ended).toBe(1)
+    expect(refused.stderr).toContain('Start with --processes 3, run "quorate cluster leave --wait n.p2 n.p3"')
 
-  const lowering = new StartedNode({ ...flags, processes: 3 })
-  url = await lowering.ready()
-  await settled(url, ['n', 'n.p2', 'n.p3'])
-  expect(await runCli(['cluster', 'leave', '--wait', 'n.p2', 'n.p3', '--url', url])).toMatchObject({ status: 0 })
-  // A member that closes the shared port resets the connections that it has not accepted yet.
-  await until('both members have exited', () => pidsOf(lowering).filter(isRunning).length === 1, WITHIN_MS)
-  await expectKeys(url)
-  await lowering.terminate()
-  expect(['p2', 'p3'].filter((name) => existsSync(join(flags.data, name)))).toEqual([])
-  expect(pidsOf(lowering)).toHaveLength(3)
+    const lowering = new StartedNode({ ...flags, processes: 3 })
+    url = await lowering.ready()
+    await settled(url, ['n', 'n.p2', 'n.p3'])
+    expect(await runCli(['cluster', 'leave', '--wait', 'n.p2', 'n.p3', '--url', url])).toMatchObject({ status: 0 })
+    // A member that closes the shared port resets the connections that it has not accepted yet.
+    await until('both members have exited', () => pidsOf(lowering).filter(isRunning).length === 1, WITHIN_MS)
+    await expectKeys(url)
+    await lowering.terminate()
+    expect(['p2', 'p3'].filter((name) => existsSync(join(flags.data, name)))).toEqual([])
+    expect(pidsOf(lowering)).toHaveLength(3)
 
-  url = await new StartedNode({ ...flags, processes: 1 }).ready()
-  expect((await settled(url, ['n'])).members).toMatchObject([{ zone: 'n', weight: 1 }])
-  await expectKeys(url)
-})
+    url = await new StartedNode({ ...flags, processes: 1 }).ready()
+    expect((await settled(url, ['n'])).members).toMatchObject([{ zone: 'n', weight: 1 }])
+    await expectKeys(url)
+  })
 
 test('a node whose members have all left exits', WITHIN, async () => {
   const staying = await new StartedNode({ ...SMALL, name: 'a', memory: true }).ready()

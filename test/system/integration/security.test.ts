@@ -17,6 +17,7 @@ import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory, WITHIN_MS } from '../../tools/cli/started-node.ts'
 import { recordingProxy } from '../../helpers/recording-proxy.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const OPTIONS = { timeout: 4 * WITHIN_MS }
 const SECRET = ['--secret', 'the secret of this test cluster']
@@ -170,43 +171,44 @@ test('dev passes tokens and TLS on to its nodes, which forward a change of links
   await until('the other node confirms', isForwarded, WITHIN_MS)
 })
 
-test(
-  'nodes link with release 0.1.0 in plain text, and with each other encrypted, until encryption is required',
-  OPTIONS,
-  async ({ skip }) => {
-    const why = whyUnavailable(releaseOf('0.1.0').commit)
-    if (why !== null) skip(why)
-    const release = checkOut(releaseOf('0.1.0').commit)
-    onTestFinished(() => release[Symbol.dispose]())
-    const directory = scratchDirectory()
-    const { args, env } = await credentials(directory)
-    const ports = await freePorts(3)
-    const cluster = [...SECRET, '--join', ports.map(({ peer }) => `127.0.0.1:${peer}`).join(), '--expect', '3']
-    // Of two links between a pair, that of the smaller name stays, so the release both accepts one and dials one.
-    const nodes = ports.map((pair, index) =>
-      index === 1
-        ? start(directory, index, pair, cluster, release.main)
-        : start(directory, index, pair, [...cluster, ...args, '--allow-plain-http']),
-    ) as [NodeProcess, NodeProcess, NodeProcess]
-    await Promise.all(nodes.map(ready))
-    const members = await untilLinks(nodes[0].url, env, [null, false, true])
-    expect(members.map(({ clientUrl }) => new URL(clientUrl).protocol)).toEqual(['https:', 'http:', 'https:'])
-    await untilDone(
-      ['put', 'b', 'k', 'v', '--w', 'all', '--no-sloppy', '--context', 'latest', '--url', nodes[1].url],
-      env,
-    )
-    expect(await untilDone(['get', 'b', 'k', '--r', 'all', '--url', members[2]!.clientUrl], env)).toBe('v')
+if (IS_RELEASE)
+  test(
+    'nodes link with release 0.1.0 in plain text, and with each other encrypted, until encryption is required',
+    OPTIONS,
+    async ({ skip }) => {
+      const why = whyUnavailable(releaseOf('0.1.0').commit)
+      if (why !== null) skip(why)
+      const release = checkOut(releaseOf('0.1.0').commit)
+      onTestFinished(() => release[Symbol.dispose]())
+      const directory = scratchDirectory()
+      const { args, env } = await credentials(directory)
+      const ports = await freePorts(3)
+      const cluster = [...SECRET, '--join', ports.map(({ peer }) => `127.0.0.1:${peer}`).join(), '--expect', '3']
+      // Of two links between a pair, that of the smaller name stays, so the release both accepts one and dials one.
+      const nodes = ports.map((pair, index) =>
+        index === 1
+          ? start(directory, index, pair, cluster, release.main)
+          : start(directory, index, pair, [...cluster, ...args, '--allow-plain-http']),
+      ) as [NodeProcess, NodeProcess, NodeProcess]
+      await Promise.all(nodes.map(ready))
+      const members = await untilLinks(nodes[0].url, env, [null, false, true])
+      expect(members.map(({ clientUrl }) => new URL(clientUrl).protocol)).toEqual(['https:', 'http:', 'https:'])
+      await untilDone(
+        ['put', 'b', 'k', 'v', '--w', 'all', '--no-sloppy', '--context', 'latest', '--url', nodes[1].url],
+        env,
+      )
+      expect(await untilDone(['get', 'b', 'k', '--r', 'all', '--url', members[2]!.clientUrl], env)).toBe('v')
 
-    await nodes[2].kill()
-    const strict = start(directory, 2, ports[2]!, [...cluster, '--peer-encryption', 'required'])
-    await until(
-      () => strict.logTail(),
-      () => logOf(strict).includes('the peer does not encrypt'),
-      WITHIN_MS,
-    )
-    await untilLinks(strict.url, {}, [true, null, null])
-  },
-)
+      await nodes[2].kill()
+      const strict = start(directory, 2, ports[2]!, [...cluster, '--peer-encryption', 'required'])
+      await until(
+        () => strict.logTail(),
+        () => logOf(strict).includes('the peer does not encrypt'),
+        WITHIN_MS,
+      )
+      await untilLinks(strict.url, {}, [true, null, null])
+    },
+  )
 
 test(
   'a certificate for the name of the cluster also serves at the addresses that members advertise',

@@ -13,9 +13,10 @@ import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { RawClient, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
 import { findPython, NO_REDIS_PY } from '../../../scripts/harness/redis-tools.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const SOON = { timeout: 60_000, interval: 200 }
-const FAULTS = ['SIGKILL', 'SIGTERM', 'a partition'] as const
+const FAULTS = IS_RELEASE ? (['SIGKILL', 'SIGTERM', 'a partition'] as const) : (['SIGKILL'] as const)
 const directory = mkdtempSync(join(tmpdir(), 'quorate-sentinel-'))
 const path = (name: string): string => join(directory, name)
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)

@@ -13,6 +13,7 @@ import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory, StartedNode } from '../../tools/cli/started-node.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 import { seededBytes } from '../../helpers/seeded-bytes.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import { configure, keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
 
 const WITHIN = { timeout: 180_000 }
@@ -199,36 +200,37 @@ async function expectLocksToTakeTurns(origin: string): Promise<void> {
 
 const RELEASES = ['0.1.0', '0.2.0']
 
-test.for(RELEASES)('a node of release %s serves the transfers and the client', WITHIN, async (name, { skip }) => {
-  const why = whyUnavailable(releaseOf(name).commit)
-  if (why !== null) skip(why)
-  using release = checkOut(releaseOf(name).commit)
-  const bucket = `old-${name}`
-  const args = ['--partitions', '8']
-  await using old = await Cluster.start({ nodes: 1, main: release.main, args })
-  const origin = old.node(0).url
-  const read = async (bucket: string, key: string): Promise<string[]> => storedTexts(origin, bucket, key)
-  const keys = await writeEveryKind(origin, bucket, name !== '0.1.0')
-  const folder = scratchDirectory()
-  await summary(`export --bucket ${bucket} ${folder}/export`, '', origin)
-  for (const unchanged of [0, keys.length])
-    expect(await summary(`import ${folder}/export --bucket copy`, '', origin)).toMatchObject({ unchanged })
-  await expectEqual(keys, [origin, bucket], [origin, 'copy'])
+if (IS_RELEASE)
+  test.for(RELEASES)('a node of release %s serves the transfers and the client', WITHIN, async (name, { skip }) => {
+    const why = whyUnavailable(releaseOf(name).commit)
+    if (why !== null) skip(why)
+    using release = checkOut(releaseOf(name).commit)
+    const bucket = `old-${name}`
+    const args = ['--partitions', '8']
+    await using old = await Cluster.start({ nodes: 1, main: release.main, args })
+    const origin = old.node(0).url
+    const read = async (bucket: string, key: string): Promise<string[]> => storedTexts(origin, bucket, key)
+    const keys = await writeEveryKind(origin, bucket, name !== '0.1.0')
+    const folder = scratchDirectory()
+    await summary(`export --bucket ${bucket} ${folder}/export`, '', origin)
+    for (const unchanged of [0, keys.length])
+      expect(await summary(`import ${folder}/export --bucket copy`, '', origin)).toMatchObject({ unchanged })
+    await expectEqual(keys, [origin, bucket], [origin, 'copy'])
 
-  const expiring = JSON.stringify({ key: 'k', text: 'v', expiresAt: new Date(Date.now() + 3_600_000) })
-  for (let time = 0; time < 2; time++) await summary('import - --bucket ttl', expiring, origin)
-  expect(await storedValues(origin, 'ttl', 'k')).toMatchObject([{ headers: { 'quorate-expires': saying('T') } }])
-  await summary('import - --bucket ttl --overwrite', 'key,n\nk,1\n', origin)
-  expect(await read('ttl', 'k')).toEqual(['{"key":"k","n":"1"}'])
+    const expiring = JSON.stringify({ key: 'k', text: 'v', expiresAt: new Date(Date.now() + 3_600_000) })
+    for (let time = 0; time < 2; time++) await summary('import - --bucket ttl', expiring, origin)
+    expect(await storedValues(origin, 'ttl', 'k')).toMatchObject([{ headers: { 'quorate-expires': saying('T') } }])
+    await summary('import - --bucket ttl --overwrite', 'key,n\nk,1\n', origin)
+    expect(await read('ttl', 'k')).toEqual(['{"key":"k","n":"1"}'])
 
-  // Release 0.1.0 cannot list the buckets that were never configured.
-  if (name === '0.1.0')
-    expect(await cli(`backup ${folder}/backup`, '', origin)).toMatchObject({ status: 1, stderr: saying('--bucket') })
-  await summary(`backup ${folder}/backup --bucket ${bucket}`, '', origin)
-  await summary(`restore ${folder}/backup`)
-  await expectEqual(keys, [origin, bucket], [url, bucket])
-  if (name === '0.2.0') await expectLocksToTakeTurns(origin)
-})
+    // Release 0.1.0 cannot list the buckets that were never configured.
+    if (name === '0.1.0')
+      expect(await cli(`backup ${folder}/backup`, '', origin)).toMatchObject({ status: 1, stderr: saying('--bucket') })
+    await summary(`backup ${folder}/backup --bucket ${bucket}`, '', origin)
+    await summary(`restore ${folder}/backup`)
+    await expectEqual(keys, [origin, bucket], [url, bucket])
+    if (name === '0.2.0') await expectLocksToTakeTurns(origin)
+  })
 
 test('the commands pass on --token and --tls-ca, and a backup refuses to miss buckets', WITHIN, async () => {
   const folder = scratchDirectory()

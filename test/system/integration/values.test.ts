@@ -8,6 +8,7 @@ import { type Answer, kvPath, problemCode } from '../../../scripts/harness/http-
 import type { NodeProcess } from '../../../scripts/harness/node-process.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 interface Stats {
   storage: { fullReason: string; values: Record<'onDisk' | 'liveBytes' | 'repaired' | 'unreadable', number> }
@@ -90,45 +91,46 @@ test('damaged and deleted value files are repaired from peers, and delete nothin
 
 const { path, mounted } = smallFileSystem('96m')
 
-test.skipIf(!mounted)(
-  'a disk that values have filled serves reads, and recovers through deletes (needs mount)',
-  WITHIN,
-  async () => {
-    await using cluster = await Cluster.start({
-      nodes: 1,
-      dirOf: () => join(path, 'data'),
-      args: ['--memory-bytes-max', '128MiB'],
-    })
-    const { call, stats } = callsTo(cluster)
-    const node = cluster.node(0)
-    const SIZE = 50_000
-    let [stored, refusals] = [0, 0]
-    // The first refusals may end once a checkpoint has freed the WAL.
-    await until(
-      'the disk stays full',
-      async () => {
-        let answer: Answer
-        while ((answer = await call(node, 'PUT', stored, valueOf(stored, SIZE))).status === 201)
-          [stored, refusals] = [stored + 1, 0]
-        expect([answer.status, problemCode(answer)]).toEqual([507, 'storage-full'])
-        return ++refusals > 10
-      },
-      WITHIN.timeout,
-      200,
-    )
-    expect((await stats(node)).liveBytes).toBeGreaterThan(40 << 20)
-    expect((await cluster.json<Stats>(node, '/v1/stats')).storage.fullReason).toBe('disk')
-    for (const key of range(stored)) {
-      expect((await call(node, 'GET', key)).body.equals(valueOf(key, SIZE))).toBe(true)
-      if (key % 4 === 0) expect((await call(node, 'DELETE', key)).status).toBe(204)
-    }
-    for (const key of range(100))
+if (IS_RELEASE)
+  test.skipIf(!mounted)(
+    'a disk that values have filled serves reads, and recovers through deletes (needs mount)',
+    WITHIN,
+    async () => {
+      await using cluster = await Cluster.start({
+        nodes: 1,
+        dirOf: () => join(path, 'data'),
+        args: ['--memory-bytes-max', '128MiB'],
+      })
+      const { call, stats } = callsTo(cluster)
+      const node = cluster.node(0)
+      const SIZE = 50_000
+      let [stored, refusals] = [0, 0]
+      // The first refusals may end once a checkpoint has freed the WAL.
       await until(
-        'a write is accepted',
-        async () => (await call(node, 'PUT', stored + key, valueOf(key, SIZE))).status === 201,
-        60_000,
+        'the disk stays full',
+        async () => {
+          let answer: Answer
+          while ((answer = await call(node, 'PUT', stored, valueOf(stored, SIZE))).status === 201)
+            [stored, refusals] = [stored + 1, 0]
+          expect([answer.status, problemCode(answer)]).toEqual([507, 'storage-full'])
+          return ++refusals > 10
+        },
+        WITHIN.timeout,
+        200,
       )
-    for (const key of range(stored))
-      if (key % 4 > 0) expect((await call(node, 'GET', key)).body.equals(valueOf(key, SIZE))).toBe(true)
-  },
-)
+      expect((await stats(node)).liveBytes).toBeGreaterThan(40 << 20)
+      expect((await cluster.json<Stats>(node, '/v1/stats')).storage.fullReason).toBe('disk')
+      for (const key of range(stored)) {
+        expect((await call(node, 'GET', key)).body.equals(valueOf(key, SIZE))).toBe(true)
+        if (key % 4 === 0) expect((await call(node, 'DELETE', key)).status).toBe(204)
+      }
+      for (const key of range(100))
+        await until(
+          'a write is accepted',
+          async () => (await call(node, 'PUT', stored + key, valueOf(key, SIZE))).status === 201,
+          60_000,
+        )
+      for (const key of range(stored))
+        if (key % 4 > 0) expect((await call(node, 'GET', key)).body.equals(valueOf(key, SIZE))).toBe(true)
+    },
+  )

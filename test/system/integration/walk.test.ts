@@ -12,6 +12,7 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { OutputMatcher } from '../../../scripts/walk/output-matcher.ts'
 import { stepsOf } from '../../../scripts/walk/transcript.ts'
 import { play } from '../../../scripts/walk/walk.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 
@@ -63,36 +64,51 @@ async function runFirstProgram(url: string): Promise<string> {
 }
 
 describe('the examples in the manual', () => {
-  it('work on one cluster, also after a bench and an abandoned tutorial', { timeout: 900_000 }, async () => {
-    const examples = readdirSync(join(ROOT, 'examples')).flatMap((file) => /^.+(?=\.ts$)/.exec(file) ?? [])
-    expect(examples).toContain('cart')
+  it('work on one cluster, beside the first program of the installation guide', { timeout: 600_000 }, async () => {
     let printed = ''
-    // The reader stops while repairs are paused and a replica lacks a key, and also leaves a link cut.
-    const [firstHalf, rest] = TUTORIAL.split('The three clocks are equal')
-    expect(rest).toBeDefined()
-    const abandon = block(
-      'console',
-      '$ quorate bench --duration 1 --quiet > /dev/null',
-      '$ cut_link',
-      "$ quorate cluster 2>&1 | grep -o 'An experiment[^.]*'",
-      'An experiment has paused hinted handoff and anti-entropy',
-      'An experiment has cut the link node-0 ↔ node-2',
-    )
-    await play([{ markdown: README + firstHalf + abandon }, { markdown: README_AND_TUTORIAL, isClusterUsed: true }], {
+    await play(README_AND_TUTORIAL, {
       before: async ({ command }, url) => {
-        if (!command.includes('rm -r .quorate')) return
-        printed = await runFirstProgram(url)
-        for (const example of examples) await runExample(example, url)
+        if (command.includes('rm -r .quorate')) printed = await runFirstProgram(url)
       },
     })
     expect(printed).toContain('dark')
   })
 
-  it.skipIf(!hasZsh)('work in zsh too, also after nodes were killed', { timeout: 600_000 }, async () => {
-    const kill = block('bash', 'kill -9 $(cat .quorate/node-{3,4}.pid)')
-    const passes = [{ markdown: README + kill }, { markdown: README, isClusterUsed: true }, { markdown: TUTORIAL }]
-    expect(await play(passes, { shell: 'zsh' })).toBeGreaterThan(20)
-  })
+  if (IS_RELEASE)
+    it(
+      'work after a bench and an abandoned tutorial, beside the example applications',
+      { timeout: 900_000 },
+      async () => {
+        const examples = readdirSync(join(ROOT, 'examples')).flatMap((file) => /^.+(?=\.ts$)/.exec(file) ?? [])
+        expect(examples).toContain('cart')
+        // The reader stops while repairs are paused and a replica lacks a key, and also leaves a link cut.
+        const [firstHalf, rest] = TUTORIAL.split('The three clocks are equal')
+        expect(rest).toBeDefined()
+        const abandon = block(
+          'console',
+          '$ quorate bench --duration 1 --quiet > /dev/null',
+          '$ cut_link',
+          "$ quorate cluster 2>&1 | grep -o 'An experiment[^.]*'",
+          'An experiment has paused hinted handoff and anti-entropy',
+          'An experiment has cut the link node-0 ↔ node-2',
+        )
+        await play(
+          [{ markdown: README + firstHalf + abandon }, { markdown: README_AND_TUTORIAL, isClusterUsed: true }],
+          {
+            before: async ({ command }, url) => {
+              if (command.includes('rm -r .quorate')) for (const example of examples) await runExample(example, url)
+            },
+          },
+        )
+      },
+    )
+
+  if (IS_RELEASE)
+    it.skipIf(!hasZsh)('work in zsh too, also after nodes were killed', { timeout: 600_000 }, async () => {
+      const kill = block('bash', 'kill -9 $(cat .quorate/node-{3,4}.pid)')
+      const passes = [{ markdown: README + kill }, { markdown: README, isClusterUsed: true }, { markdown: TUTORIAL }]
+      expect(await play(passes, { shell: 'zsh' })).toBeGreaterThan(20)
+    })
 
   it.for([
     ['the capacity guide', page('docs/operations/capacity.md'), 1],

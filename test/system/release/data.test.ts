@@ -24,6 +24,7 @@ import { type Answer, type CallOptions, jsonBody } from '../../../scripts/harnes
 import { MAIN } from '../../../scripts/harness/node-process.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS
@@ -48,6 +49,7 @@ const recordings = releases().flatMap(({ version, commit }) =>
   }),
 )
 
+const isLatest = (name: string): boolean => name.endsWith(releaseOf().version)
 const isIn = (path: string, ...buckets: string[]): boolean => buckets.includes(path.split('/')[3] ?? '')
 /** These keys take no PUT. */
 const isDataType = (path: string): boolean => isIn(path, 'counter', 'set', 'map')
@@ -86,7 +88,9 @@ async function expectResolved(cluster: Cluster, { lockedKeys = [] }: Fixture): P
   }
 }
 
-describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, fixture, archive) => {
+describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (name, fixture, archive) => {
+  /** CI leaves out the slowest cases for the cluster of an older release. */
+  const hasSlowCases = IS_RELEASE || isLatest(name) || fixture.nodes === 1
   let cluster: Cluster
   let requests = 0
   const call = (
@@ -174,15 +178,16 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
       expect(text).toContain(deletion)
     })
 
-    test('a mirror continues from the state in its standby', async () => {
-      await using standby = await unpack({ ...fixture, nodes: 1 }, archive.replace(/tar\.gz$/, 'standby.$&'), HOUR_MS)
-      await standby.startNodes(standby.nodes)
-      const { status, stdout } = await mirrorOnce(cluster, standby, { NODE_OPTIONS: clockFlag(fixture, HOUR_MS) })
-      expect(status, stdout).toBe(0)
-      expect(JSON.parse(stdout)).toMatchObject({ written: 2, deleted: 1, unchanged: 0 })
-      const copyOf = async (side: Cluster) => (await follow(side, { query: {}, copy: {} })).follower.copy
-      expect(await copyOf(standby)).toEqual(await copyOf(cluster))
-    })
+    if (hasSlowCases)
+      test('a mirror continues from the state in its standby', async () => {
+        await using standby = await unpack({ ...fixture, nodes: 1 }, archive.replace(/tar\.gz$/, 'standby.$&'), HOUR_MS)
+        await standby.startNodes(standby.nodes)
+        const { status, stdout } = await mirrorOnce(cluster, standby, { NODE_OPTIONS: clockFlag(fixture, HOUR_MS) })
+        expect(status, stdout).toBe(0)
+        expect(JSON.parse(stdout)).toMatchObject({ written: 2, deleted: 1, unchanged: 0 })
+        const copyOf = async (side: Cluster) => (await follow(side, { query: {}, copy: {} })).follower.copy
+        expect(await copyOf(standby)).toEqual(await copyOf(cluster))
+      })
 
     test('the Redis port serves its hashes', async () => {
       using redis = await RawClient.connect(cluster.node(fixture.nodes - 1).respPort)
@@ -237,14 +242,15 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
     }
   })
 
-  test('its ETags and contexts work in reads', async () => {
-    for (const { path, content, context } of fixture.keys) {
-      const { etag = '' } = content.headers
-      if (content.status === 200) expect((await call('GET', path, { 'if-none-match': etag })).status, path).toBe(304)
-      if (context !== null)
-        expect((await call('GET', path, { 'quorate-context': context })).status, path).toBe(content.status)
-    }
-  })
+  if (hasSlowCases)
+    test('its ETags and contexts work in reads', async () => {
+      for (const { path, content, context } of fixture.keys) {
+        const { etag = '' } = content.headers
+        if (content.status === 200) expect((await call('GET', path, { 'if-none-match': etag })).status, path).toBe(304)
+        if (context !== null)
+          expect((await call('GET', path, { 'quorate-context': context })).status, path).toBe(content.status)
+      }
+    })
 
   test('a retry with one of its idempotency keys is the same write', async () => {
     for (const { path, headers, body, version } of fixture.idempotentPuts) {
@@ -279,22 +285,28 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
     })
   }
 
-  test('a write with one of its contexts replaces exactly what that context had seen', async () => {
-    for (const { path, context, unseen } of fixture.partialContexts) {
-      await call('PUT', path, { 'quorate-context': context }, 'new')
-      const siblings = contentOf(await call('GET', path, {})).body as readonly { text: string }[]
-      expect(siblings.map(({ text }) => text).sort(), path).toEqual([unseen, 'new'].sort())
-    }
-    for (const { path, content, context } of fixture.keys) {
-      if (context === null || isDataType(path) || fixture.partialContexts.some((partial) => partial.path === path))
-        continue
-      const { etag, 'quorate-revision': revision } = content.headers
-      const written = await call('PUT', path, { 'quorate-context': context, ...(etag && { 'if-match': etag }) }, 'new')
-      expect(written.status, `${path}: ${written.body.toString()}`).toBeLessThan(300)
-      if (revision) expect(Number(written.headers['quorate-revision']), path).toBeGreaterThan(Number(revision))
-      expect((await call('GET', path, {})).body.toString(), path).toBe('new')
-    }
-  })
+  if (hasSlowCases)
+    test('a write with one of its contexts replaces exactly what that context had seen', async () => {
+      for (const { path, context, unseen } of fixture.partialContexts) {
+        await call('PUT', path, { 'quorate-context': context }, 'new')
+        const siblings = contentOf(await call('GET', path, {})).body as readonly { text: string }[]
+        expect(siblings.map(({ text }) => text).sort(), path).toEqual([unseen, 'new'].sort())
+      }
+      for (const { path, content, context } of fixture.keys) {
+        if (context === null || isDataType(path) || fixture.partialContexts.some((partial) => partial.path === path))
+          continue
+        const { etag, 'quorate-revision': revision } = content.headers
+        const written = await call(
+          'PUT',
+          path,
+          { 'quorate-context': context, ...(etag && { 'if-match': etag }) },
+          'new',
+        )
+        expect(written.status, `${path}: ${written.body.toString()}`).toBeLessThan(300)
+        if (revision) expect(Number(written.headers['quorate-revision']), path).toBeGreaterThan(Number(revision))
+        expect((await call('GET', path, {})).body.toString(), path).toBe('new')
+      }
+    })
 
   if (fixture.narrowedContext)
     test('a removal with its narrowed context spares what a later call has added', async () => {
@@ -305,7 +317,7 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
     })
 
   // This test changes the members, so it comes last.
-  if (fixture.cancelledReplacement)
+  if (fixture.cancelledReplacement && hasSlowCases)
     test('its cancelled replacement stays cancelled when the awaited node joins, and a new one counts', async () => {
       const { member, with: awaited } = fixture.cancelledReplacement!
       const pending = async () =>
@@ -327,8 +339,8 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
     })
 })
 
-// Every release's files age on a single node, and only the latest release's hints do in a cluster.
-test.each(recordings.filter(([name, { nodes }]) => nodes === 1 || name.endsWith(releaseOf().version)))(
+// Only the latest release's hints age in a cluster. In the release check, every release's files age on a single node.
+test.each(recordings.filter(([name, { nodes }]) => isLatest(name) || (IS_RELEASE && nodes === 1)))(
   '%s has lost only expired values after twenty years',
   { timeout: 2 * WITHIN_MS },
   async (_name, fixture, archive) => {
@@ -363,7 +375,10 @@ function restorable({ status, headers, body }: Content): object {
   }
 }
 
-const backups = recordings.flatMap(([name, fixture, archive]) => {
+/** The backups of a cluster have the same format as those of a single node. */
+const restored = recordings.filter(([, { nodes }]) => IS_RELEASE || nodes === 1)
+
+const backups = restored.flatMap(([name, fixture, archive]) => {
   const file = (ending: string): string => archive.replace(/tar\.gz$/, ending)
   const full = [`backup of ${name}`, fixture, [file('backup')]] as const
   const withBase = [file('differential.backup'), '--base', file('base.backup')]
@@ -392,7 +407,7 @@ test.each(backups)(
   },
 )
 
-test.each(recordings.filter(([, { snapshotBackup }]) => snapshotBackup))(
+test.each(restored.filter(([, { snapshotBackup }]) => snapshotBackup))(
   'the backup that %s read from a snapshot has its committed transaction whole, and nothing of its undecided one',
   { timeout: 2 * WITHIN_MS },
   async (_name, fixture, archive) => {

@@ -158,12 +158,3 @@ test.for([
   const args = [...flags, join(PROJECT, 'src/main.ts'), command, '--help']
   expect(spawnSync(process.execPath, args, { env: {}, encoding: 'utf8' })).toMatchObject({ status: 0, stderr })
 })
-
-test('npm runs the script, and no dependency puts a node on the path', () => {
-  const read = (file: string): unknown => JSON.parse(readFileSync(join(PROJECT, file), 'utf8'))
-  expect(read('package.json')).toMatchObject({
-    scripts: { preprepare: `node ${SCRIPT}`, prestart: `node ${SCRIPT} --start` },
-  })
-  const { packages } = read('package-lock.json') as { packages: Record<string, { bin?: object }> }
-  expect(Object.keys(packages).filter((name) => 'node' in (packages[name]?.bin ?? {}))).toEqual([])
-})

@@ -8,15 +8,9 @@ import { PROJECT } from '../../../scripts/check/process.ts'
 import { parseSource, report } from '../../../scripts/check/source.ts'
 import { chanceViolations } from '../../../scripts/ci/chance.ts'
 import { testSeed } from '../../../scripts/ci/seed.ts'
-import { seededBytes } from '../../helpers/seeded-bytes.ts'
-
-const drawnAtLoad = Math.random()
 
 test('fast-check follows the seed of the run', () => {
   expect(fc.check(fc.property(fc.nat(), () => true)).seed).toBe(testSeed())
-  // `fresh-seed.test.ts` starts runs of this one, and compares what they print.
-  const draws = [drawnAtLoad, Math.random(), seededBytes(8).toString('hex'), fc.sample(fc.uuid(), 1)]
-  if (process.env['QUORATE_TEST_PRINT_DRAWS']) process.stdout.write(`draws: ${draws.join(' ')}\n`)
 })
 
 test('the seed is fixed without the variable, and a fresh one is drawn only once', () => {

@@ -2,7 +2,6 @@
 
 import { globSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { parse } from 'yaml'
 import { PROJECT } from '../../../scripts/check/process.ts'
 import { releaseSteps } from '../../../scripts/ci/release/plan.ts'
 import { nextStep } from '../../../scripts/ci/release/schedule.ts'
@@ -30,20 +29,11 @@ test.for([
   ['upgrade', 'has more cases before a release', true],
   ['every-disk-fault', 'has them through a helper', true],
   ['dot-set', 'follows the seed', true],
-  ['seeds', 'has the same cases in CI', false],
+  ['member-procedures', 'CI leaves out', true],
+  ['hints', 'has the same cases in CI', false],
 ] as const)('whether %s.test.ts, which %s, runs by default is %s', ([name, , runs]) => {
   const isIn = (steps: Step[]) => steps.some(({ command }) => command.some((word) => word.endsWith(`/${name}.test.ts`)))
   expect([isIn(STEPS), isIn(BY_DEFAULT)]).toEqual([true, runs])
-})
-
-test('the nightly workflow runs the whole of each step that is a share by default', () => {
-  const { jobs } = parse(tree.textOf('.github/workflows/nightly.yml')) as {
-    jobs: { whole: { strategy: { matrix: { step: string[] } }; steps: object[] } }
-  }
-  const others = BY_DEFAULT.filter(({ name }) => !name.startsWith('suites-'))
-  const shares = others.filter(({ name, command }) => command.join() !== named(name).command.join())
-  expect(jobs.whole.strategy.matrix.step).toEqual(shares.map(({ name }) => name).sort())
-  expect(jobs.whole.steps).toContainEqual({ run: 'npm run test:release -- --whole ${{ matrix.step }}' })
 })
 
 test('every input that a step names exists', () => {

@@ -6,6 +6,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { IS_RELEASE } from '../../suites.ts'
 import { CHART, HAS_HELM, helm, podOf, render, settingsOf } from './chart.ts'
 import { Pods } from './pods.ts'
 
@@ -94,78 +95,79 @@ describe.skipIf(!HAS_HELM)(
   },
 )
 
-describe.skipIf(!HAS_HELM)('pods of the chart', { timeout: 600_000 }, () => {
-  const SOON = { timeout: 120_000, interval: 200 }
-  const PLAIN = ['--set', 'secrets.auth=,secrets.tls=,redis.enabled=false']
+if (IS_RELEASE)
+  describe.skipIf(!HAS_HELM)('pods of the chart', { timeout: 600_000 }, () => {
+    const SOON = { timeout: 120_000, interval: 200 }
+    const PLAIN = ['--set', 'secrets.auth=,secrets.tls=,redis.enabled=false']
 
-  /** Three pods that have formed a cluster and take writes. The folder has a subfolder for each Secret. */
-  async function install(): Promise<{ pods: Pods; folder: string }> {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-chart-'))
-    const pods = await Pods.create(folder, 3)
-    onTestFinished(async () => {
-      await pods.end()
-      rmSync(folder, { recursive: true })
-    })
-    createSecret(folder, 'quorate-peer', 'the-first-secret-of-this-cluster')
-    for (const number of [0, 1, 2]) pods.start(number, render('db', ...PLAIN, '--set', 'expect=3'))
-    for (const number of [0, 1, 2]) await expect.poll(() => pods.probe(number), SOON).toBe('ready')
-    await expect.poll(() => pods.write(0), SOON).toBe(true)
-    return { pods, folder }
-  }
+    /** Three pods that have formed a cluster and take writes. The folder has a subfolder for each Secret. */
+    async function install(): Promise<{ pods: Pods; folder: string }> {
+      const folder = mkdtempSync(join(tmpdir(), 'quorate-chart-'))
+      const pods = await Pods.create(folder, 3)
+      onTestFinished(async () => {
+        await pods.end()
+        rmSync(folder, { recursive: true })
+      })
+      createSecret(folder, 'quorate-peer', 'the-first-secret-of-this-cluster')
+      for (const number of [0, 1, 2]) pods.start(number, render('db', ...PLAIN, '--set', 'expect=3'))
+      for (const number of [0, 1, 2]) await expect.poll(() => pods.probe(number), SOON).toBe('ready')
+      await expect.poll(() => pods.write(0), SOON).toBe(true)
+      return { pods, folder }
+    }
 
-  function createSecret(folder: string, name: string, secret: string): void {
-    mkdirSync(join(folder, name))
-    writeFileSync(join(folder, name, 'secret'), secret)
-  }
+    function createSecret(folder: string, name: string, secret: string): void {
+      mkdirSync(join(folder, name))
+      writeFileSync(join(folder, name, 'secret'), secret)
+    }
 
-  /** Runs the page's commands with fakes of its tools, and returns the options of each `deploy`. */
-  function deploymentsOf(heading: string, folder: string): string[][] {
-    const page = readFileSync(new URL('../../../docs/operations/kubernetes.md', import.meta.url), 'utf8')
-    const section = page.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
-    const blocks = [...section.matchAll(/```sh\n([^`]+)/g)].map(([, commands]) => commands)
-    const tools = `
+    /** Runs the page's commands with fakes of its tools, and returns the options of each `deploy`. */
+    function deploymentsOf(heading: string, folder: string): string[][] {
+      const page = readFileSync(new URL('../../../docs/operations/kubernetes.md', import.meta.url), 'utf8')
+      const section = page.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
+      const blocks = [...section.matchAll(/```sh\n([^`]+)/g)].map(([, commands]) => commands)
+      const tools = `
       admin() { :; }
       openssl() { echo "random-text-of-process-$BASHPID"; }
       kubectl() { if [[ $1 == create ]]; then mkdir "$4" && cat "\${6#*=}" >"$4/\${6%=*}"; fi; }
       deploy() { echo "\${@:2}"; }
       cp quorate-peer/secret .`
-    const run = spawnSync('bash', ['-ec', [tools, ...blocks].join('\n')], { cwd: folder, encoding: 'utf8' })
-    expect(run).toMatchObject({ status: 0, stderr: '' })
-    const lines = run.stdout.trim().split('\n')
-    return lines.map((line) => line.split(' '))
-  }
-
-  test('stay unready without a peer, and become ready after a power cut once a majority is back', async () => {
-    const { pods, folder } = await install()
-    createSecret(folder, 'wrong', 'another-secret-than-the-first-one')
-    await pods.stop(2)
-    pods.start(2, render('db', ...PLAIN, '--set', 'secrets.peer=wrong'))
-    await expect.poll(() => pods.probe(2), SOON).toContain('no quorum since it started')
-    await expect.poll(() => pods.write(0), SOON).toBe(true)
-
-    await pods.killAll()
-    const release = render('db', ...PLAIN)
-    pods.start(0, release)
-    await expect.poll(() => pods.probe(0), SOON).toContain('no quorum since it started')
-    pods.start(2, release)
-    for (const number of [0, 2]) await expect.poll(() => pods.probe(number), SOON).toBe('ready')
-  })
-
-  test('keep their quorum through the steps of the page that change the peer secret', async () => {
-    const { pods, folder } = await install()
-    const steps = deploymentsOf('Change the peer secret', folder)
-    expect(steps).toHaveLength(3)
-    for (const options of steps) {
-      const release = render('db', ...PLAIN, ...options)
-      for (const number of [2, 1, 0]) {
-        await pods.stop(number)
-        await expect.poll(() => pods.write((number + 1) % 3), SOON).toBe(true)
-        pods.start(number, release)
-        await expect.poll(() => pods.probe(number), SOON).toBe('ready')
-      }
+      const run = spawnSync('bash', ['-ec', [tools, ...blocks].join('\n')], { cwd: folder, encoding: 'utf8' })
+      expect(run).toMatchObject({ status: 0, stderr: '' })
+      const lines = run.stdout.trim().split('\n')
+      return lines.map((line) => line.split(' '))
     }
-    const lastSecret = readFileSync(join(folder, steps.at(-1)?.at(-1)?.split('=')[1] ?? '', 'secret'), 'utf8')
-    expect(lastSecret).toMatch(/^random-text-of-process-\d+\n$/)
-    expect(readFileSync(join(folder, 'secret'), 'utf8')).toBe(lastSecret)
+
+    test('stay unready without a peer, and become ready after a power cut once a majority is back', async () => {
+      const { pods, folder } = await install()
+      createSecret(folder, 'wrong', 'another-secret-than-the-first-one')
+      await pods.stop(2)
+      pods.start(2, render('db', ...PLAIN, '--set', 'secrets.peer=wrong'))
+      await expect.poll(() => pods.probe(2), SOON).toContain('no quorum since it started')
+      await expect.poll(() => pods.write(0), SOON).toBe(true)
+
+      await pods.killAll()
+      const release = render('db', ...PLAIN)
+      pods.start(0, release)
+      await expect.poll(() => pods.probe(0), SOON).toContain('no quorum since it started')
+      pods.start(2, release)
+      for (const number of [0, 2]) await expect.poll(() => pods.probe(number), SOON).toBe('ready')
+    })
+
+    test('keep their quorum through the steps of the page that change the peer secret', async () => {
+      const { pods, folder } = await install()
+      const steps = deploymentsOf('Change the peer secret', folder)
+      expect(steps).toHaveLength(3)
+      for (const options of steps) {
+        const release = render('db', ...PLAIN, ...options)
+        for (const number of [2, 1, 0]) {
+          await pods.stop(number)
+          await expect.poll(() => pods.write((number + 1) % 3), SOON).toBe(true)
+          pods.start(number, release)
+          await expect.poll(() => pods.probe(number), SOON).toBe('ready')
+        }
+      }
+      const lastSecret = readFileSync(join(folder, steps.at(-1)?.at(-1)?.split('=')[1] ?? '', 'secret'), 'utf8')
+      expect(lastSecret).toMatch(/^random-text-of-process-\d+\n$/)
+      expect(readFileSync(join(folder, 'secret'), 'utf8')).toBe(lastSecret)
+    })
   })
-})

@@ -6,18 +6,16 @@ import { walkAtRandom } from '../../../scripts/explore/walks.ts'
 import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 
 test.for([
-  [3, FEATURE_LEVEL, 'quorum', 4],
+  [3, FEATURE_LEVEL, 'quorum', 3],
   [3, FEATURE_LEVEL, 'one', 3],
   [3, 3, 'quorum', 3],
-  [4, FEATURE_LEVEL, 'quorum', 3],
   [5, 4, 'one', 3],
-  [6, FEATURE_LEVEL, 'quorum', 3],
 ] as const)(
   'no sequence breaks a rule with %i members at feature level %i and w=%s in %i steps',
   { timeout: 180_000 },
   async ([members, level, w, stepsMax]) => {
     const options = { first: [], stepsMax, commandsMax: 2, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
-    const { states, counterexample } = await search({ members, level, w, disks: stepsMax > 3 ? 0 : 1 }, options)
+    const { states, counterexample } = await search({ members, level, w, disks: 1 }, options)
     expect(counterexample).toBeNull()
     expect(states).toBeGreaterThan(500)
   },

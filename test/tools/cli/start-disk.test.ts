@@ -12,6 +12,7 @@ import { resolveConfig } from '../../../src/support/config/resolve.ts'
 import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
 import { renamedHostWarning } from '../../../src/tools/cli/startup/default-directory.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
 
 vi.setConfig({ testTimeout: 3 * WITHIN_MS })
@@ -33,46 +34,47 @@ function isListening(address: string): Promise<boolean> {
 }
 
 describe('a hung disk', () => {
-  test('an idle node with its log on that disk says so, recovers, and closes its ports on SIGTERM', async ({
-    skip,
-  }) => {
-    const folder = scratchDirectory()
-    skip(whyNoPowerCut(folder) !== null, 'this machine cannot mount a file system')
-    const disk = new PowerCutDisk(folder, 'frozen')
-    onTestFinished(() => disk[Symbol.dispose]())
-    const log = join(disk.mountPoint, 'node.log')
-    // One hung call takes all threads of this pool.
-    const before = `export UV_THREADPOOL_SIZE=1; exec 2>>'${log}'`
-    const node = new StartedNode({ data: join(disk.mountPoint, 'data'), 'drain-ms': 2000 }, before)
-    const freeze = (): unknown => execFileSync('fsfreeze', ['--freeze', disk.mountPoint])
-    const thaw = (): void => void spawnSync('fsfreeze', ['--unfreeze', disk.mountPoint])
-    onTestFinished(thaw)
-    const url = await node.ready()
-    expect(await put(url, 'k', 'kept')).toBe(201)
+  if (IS_RELEASE)
+    test('an idle node with its log on that disk says so, recovers, and closes its ports on SIGTERM', async ({
+      skip,
+    }) => {
+      const folder = scratchDirectory()
+      skip(whyNoPowerCut(folder) !== null, 'this machine cannot mount a file system')
+      const disk = new PowerCutDisk(folder, 'frozen')
+      onTestFinished(() => disk[Symbol.dispose]())
+      const log = join(disk.mountPoint, 'node.log')
+      // One hung call takes all threads of this pool.
+      const before = `export UV_THREADPOOL_SIZE=1; exec 2>>'${log}'`
+      const node = new StartedNode({ data: join(disk.mountPoint, 'data'), 'drain-ms': 2000 }, before)
+      const freeze = (): unknown => execFileSync('fsfreeze', ['--freeze', disk.mountPoint])
+      const thaw = (): void => void spawnSync('fsfreeze', ['--unfreeze', disk.mountPoint])
+      onTestFinished(thaw)
+      const url = await node.ready()
+      expect(await put(url, 'k', 'kept')).toBe(201)
 
-    freeze()
-    await expect.poll(() => textOf(`${url}/readyz`), soon).toContain('hung disk')
-    const { warnings, members } = await clusterOf(url)
-    expect(warnings.join()).toContain('n has a hung disk')
-    expect(await textOf(`${url}/healthz`)).toContain('alive')
-    const metrics = await fetch(`${url}/metrics`)
-    expect(metrics.headers.get('content-encoding')).toBe('gzip')
-    expect(await metrics.text()).toContain('quorate_ready 0')
-    expect(await textOf(`${url}/v1/kv/b/k`)).toBe('kept')
+      freeze()
+      await expect.poll(() => textOf(`${url}/readyz`), soon).toContain('hung disk')
+      const { warnings, members } = await clusterOf(url)
+      expect(warnings.join()).toContain('n has a hung disk')
+      expect(await textOf(`${url}/healthz`)).toContain('alive')
+      const metrics = await fetch(`${url}/metrics`)
+      expect(metrics.headers.get('content-encoding')).toBe('gzip')
+      expect(await metrics.text()).toContain('quorate_ready 0')
+      expect(await textOf(`${url}/v1/kv/b/k`)).toBe('kept')
 
-    thaw()
-    await node.serving(url)
-    expect(await put(url, 'later', 'v')).toBe(201)
-    await expect.poll(() => readFileSync(log, 'utf8'), soon).toMatch(/the disk hangs.*the disk answers again/s)
+      thaw()
+      await node.serving(url)
+      expect(await put(url, 'later', 'v')).toBe(201)
+      await expect.poll(() => readFileSync(log, 'utf8'), soon).toMatch(/the disk hangs.*the disk answers again/s)
 
-    freeze()
-    expect(await put(url, 'dropped', 'v', { 'quorate-timeout': '2500' })).toBe(503)
-    const ended = node.terminate()
-    const addresses = [new URL(url).host, members[0]!.peerAddress]
-    await expect.poll(() => Promise.all(addresses.map(isListening)), soon).toEqual([false, false])
-    thaw()
-    expect(await ended).toBe(0)
-  })
+      freeze()
+      expect(await put(url, 'dropped', 'v', { 'quorate-timeout': '2500' })).toBe(503)
+      const ended = node.terminate()
+      const addresses = [new URL(url).host, members[0]!.peerAddress]
+      await expect.poll(() => Promise.all(addresses.map(isListening)), soon).toEqual([false, false])
+      thaw()
+      expect(await ended).toBe(0)
+    })
 
   test.runIf(canTrace)('SIGTERM closes the port although a request waits, and names the cause', async () => {
     const folder = scratchDirectory()

@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
 
 vi.setConfig({ testTimeout: 3 * WITHIN_MS })
@@ -103,31 +104,32 @@ test('a busy lone node whose directory is deleted serves a backup, which restore
   await expectHealthy(again)
 })
 
-test('the peers of a member without a directory go on, and the backup has the keys that only it held', async () => {
-  const folder = scratchDirectory()
-  const url = await new StartedNode({ name: 'a', data: join(folder, 'a'), partitions: 16 }).ready()
-  const seed = (await clusterOf(url)).members[0]!.peerAddress
-  const start = (name: string) => new StartedNode({ name, data: join(folder, name), join: seed, partitions: 16 })
-  const node = start('c')
-  const [affected] = await Promise.all([node.ready(), start('b').ready()])
-  await quorate(url, 'cluster', '--wait')
-  await fill(url, join(folder, 'c'))
-  await statusOf(`${url}/v1/buckets/counts`, 'PUT', '{"conflict":"counter"}')
-  rmSync(join(folder, 'c'), { recursive: true, maxRetries: 5 })
-  await expectReadOnly(affected, '--join')
+if (IS_RELEASE)
+  test('the peers of a member without a directory go on, and the backup has the keys that only it held', async () => {
+    const folder = scratchDirectory()
+    const url = await new StartedNode({ name: 'a', data: join(folder, 'a'), partitions: 16 }).ready()
+    const seed = (await clusterOf(url)).members[0]!.peerAddress
+    const start = (name: string) => new StartedNode({ name, data: join(folder, name), join: seed, partitions: 16 })
+    const node = start('c')
+    const [affected] = await Promise.all([node.ready(), start('b').ready()])
+    await quorate(url, 'cluster', '--wait')
+    await fill(url, join(folder, 'c'))
+    await statusOf(`${url}/v1/buckets/counts`, 'PUT', '{"conflict":"counter"}')
+    rmSync(join(folder, 'c'), { recursive: true, maxRetries: 5 })
+    await expectReadOnly(affected, '--join')
 
-  expect(await warningsOf(url)).toContain('c cannot write its files')
-  expect(await statusOf(`${url}/v1/kv/memory/all?w=3&sloppy=false`, 'PUT', VALUE)).toBe(503)
-  for (const key of keysOf('atomic')) expect(await statusOf(url + key, 'PUT', VALUE)).toBeLessThan(300)
-  for (const key of keysOf('counts')) expect(await statusOf(`${url}${key}/increment`, 'POST', '{"by":1}')).toBe(200)
-  await quorate(url, 'backup', join(folder, 'rescue.backup'), '--r', '1')
-  await node.terminate()
-  const again = await start('c').ready()
-  await quorate(url, 'cluster', '--wait')
-  await quorate(url, 'restore', join(folder, 'rescue.backup'))
-  await quorate(url, 'repair', '--accept-loss')
-  await expectHealthy(again)
-})
+    expect(await warningsOf(url)).toContain('c cannot write its files')
+    expect(await statusOf(`${url}/v1/kv/memory/all?w=3&sloppy=false`, 'PUT', VALUE)).toBe(503)
+    for (const key of keysOf('atomic')) expect(await statusOf(url + key, 'PUT', VALUE)).toBeLessThan(300)
+    for (const key of keysOf('counts')) expect(await statusOf(`${url}${key}/increment`, 'POST', '{"by":1}')).toBe(200)
+    await quorate(url, 'backup', join(folder, 'rescue.backup'), '--r', '1')
+    await node.terminate()
+    const again = await start('c').ready()
+    await quorate(url, 'cluster', '--wait')
+    await quorate(url, 'restore', join(folder, 'rescue.backup'))
+    await quorate(url, 'repair', '--accept-loss')
+    await expectHealthy(again)
+  })
 
 test.runIf(small.mounted)(
   'two processes leave alone what is mounted over them, and go on once it is gone',

@@ -10,9 +10,10 @@ import { startCluster } from '../../server/http/in-memory-node.ts'
 import { configure, send } from '../../system/integration/stored-values.ts'
 import { runCli } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import { type Line, readBackup, writeBackup } from './backups.ts'
 
-const RUNS = 12
+const RUNS = IS_RELEASE ? 12 : 4
 const PAST = '2001-01-01T00:00:00.000Z'
 const TOMORROW = new Date(Date.now() + 86_400_000).toISOString()
 

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../../../scripts/harness/cluster.ts'
 import type { NodeProcess } from '../../../../scripts/harness/node-process.ts'
+import { IS_RELEASE } from '../../../suites.ts'
 import { cli, type Probe, PROBES, Outcome, seed, SEEDED, type Site } from './probes.ts'
 import { STATES } from './states.ts'
 
@@ -82,7 +83,9 @@ async function followRunbook(cluster: Cluster): Promise<void> {
   }
 }
 
-test.for(Object.entries(STATES))('every cell of the column "%s" is true', async ([state, enter]) => {
+const COLUMNS = Object.entries(STATES).filter(([state]) => IS_RELEASE || state === 'Dead' || state === 'Cut off')
+
+test.for(COLUMNS)('every cell of the column "%s" is true', async ([state, enter]) => {
   const args = ['--partitions', '8', ...SLOW_FAILURE_DETECTION]
   await using cluster = await Cluster.start({ nodes: 3, args, servesRedis: true })
   await seed(cluster)

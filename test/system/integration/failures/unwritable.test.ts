@@ -11,6 +11,7 @@ import type { NodeProcess } from '../../../../scripts/harness/node-process.ts'
 import { RawClient } from '../../../../scripts/harness/raw-redis-client.ts'
 import { PowerCutDisk, whyNoPowerCut } from '../../../../scripts/torture/power-cut.ts'
 import { scratchDirectory } from '../../../tools/cli/started-node.ts'
+import { IS_RELEASE } from '../../../suites.ts'
 import { POLL } from './states.ts'
 
 vi.setConfig({ testTimeout: 400_000 })
@@ -117,17 +118,18 @@ test('reads pass over a full member', async () => {
   await expectCurrentReads(cluster)
 })
 
-test('reads pass over a member whose disk hangs, until it answers again', async ({ skip }) => {
-  const folder = scratchDirectory()
-  skip(whyNoPowerCut(folder) !== null, 'this machine cannot mount a file system')
-  const disk = new PowerCutDisk(folder, 'frozen')
-  onTestFinished(() => disk[Symbol.dispose]())
-  const cluster = await start(join(disk.mountPoint, 'data'))
-  const thaw = (): void => void spawnSync('fsfreeze', ['--unfreeze', disk.mountPoint])
-  onTestFinished(thaw)
-  await seed(cluster)
-  execFileSync('fsfreeze', ['--freeze', disk.mountPoint])
-  await expectCurrentReads(cluster)
-  thaw()
-  await expect.poll(() => asksAffected(cluster, cluster.node(AFFECTED)), POLL).toBe(true)
-})
+if (IS_RELEASE)
+  test('reads pass over a member whose disk hangs, until it answers again', async ({ skip }) => {
+    const folder = scratchDirectory()
+    skip(whyNoPowerCut(folder) !== null, 'this machine cannot mount a file system')
+    const disk = new PowerCutDisk(folder, 'frozen')
+    onTestFinished(() => disk[Symbol.dispose]())
+    const cluster = await start(join(disk.mountPoint, 'data'))
+    const thaw = (): void => void spawnSync('fsfreeze', ['--unfreeze', disk.mountPoint])
+    onTestFinished(thaw)
+    await seed(cluster)
+    execFileSync('fsfreeze', ['--freeze', disk.mountPoint])
+    await expectCurrentReads(cluster)
+    thaw()
+    await expect.poll(() => asksAffected(cluster, cluster.node(AFFECTED)), POLL).toBe(true)
+  })

@@ -7,6 +7,7 @@ import { frameBounds } from '../../../../../src/dynamo/link/settings.ts'
 import type { RepairOptions } from '../../../../../src/server/node/options.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { MIB, nodeOf, Scenario } from '../scenario.ts'
+import { IS_RELEASE } from '../../../../suites.ts'
 
 const SIBLING_BYTES_MAX = 1.75 * MIB
 const UNION_BYTES = REPLICAS_MAX * SIBLING_BYTES_MAX
@@ -41,19 +42,21 @@ async function readAllAndResolve(scenario: Scenario): Promise<void> {
   expect(await scenario.shows(scenario.last, { r: 'all' })).toEqual(['resolved'])
 }
 
-test('a read returns all siblings, read repair spreads them, and a write resolves them', OPTIONS, async () => {
-  expect(UNION_BYTES).toBeGreaterThan(frameBounds(SIBLING_BYTES_MAX).frameBytesMax)
-  const scenario = await diverge({ readRepair: true })
-  expect((await scenario.get(scenario.r0, { r: 'all' })).type).toBe('found')
-  await scenario.until(() => scenario.cluster.hosts.every((host) => bytesOn(host) > UNION_BYTES), 10_000)
-  await readAllAndResolve(scenario)
-})
+if (IS_RELEASE)
+  test('a read returns all siblings, read repair spreads them, and a write resolves them', OPTIONS, async () => {
+    expect(UNION_BYTES).toBeGreaterThan(frameBounds(SIBLING_BYTES_MAX).frameBytesMax)
+    const scenario = await diverge({ readRepair: true })
+    expect((await scenario.get(scenario.r0, { r: 'all' })).type).toBe('found')
+    await scenario.until(() => scenario.cluster.hosts.every((host) => bytesOn(host) > UNION_BYTES), 10_000)
+    await readAllAndResolve(scenario)
+  })
 
-test('anti-entropy alone brings all siblings to every replica', OPTIONS, async () => {
-  const scenario = await diverge({ antiEntropy: true })
-  await scenario.until(() => scenario.cluster.hosts.every((host) => bytesOn(host) > UNION_BYTES), 30_000)
-  expect(nodeOf(scenario.r0).status.repair().lastError).toBeNull()
-})
+if (IS_RELEASE)
+  test('anti-entropy alone brings all siblings to every replica', OPTIONS, async () => {
+    const scenario = await diverge({ antiEntropy: true })
+    await scenario.until(() => scenario.cluster.hosts.every((host) => bytesOn(host) > UNION_BYTES), 30_000)
+    expect(nodeOf(scenario.r0).status.repair().lastError).toBeNull()
+  })
 
 test('hints beyond what a replica takes wait, and drain once a write resolves the siblings', OPTIONS, async () => {
   const siblingBytesMax = 40_000

@@ -7,6 +7,7 @@ import { NO_DISK_FAULTS } from '../../../../../src/simulator/machines/simulated-
 import { BUCKET } from '../atomic/atomic-helpers.ts'
 import { update, valueOf } from '../data-types/data-type-helpers.ts'
 import { nodeOf, Scenario, type ScenarioOptions } from '../scenario.ts'
+import { IS_RELEASE } from '../../../../suites.ts'
 
 const DISK_BYTES = 1 << 20
 const VALUE = 'v'.repeat(10_000)
@@ -84,7 +85,7 @@ describe('a replica with too small a disk', { timeout: 60_000 }, () => {
     expect(r0.disk.counters.full).toBe(0)
   })
 
-  test.each([500, 510, 514, 515, 517, 520])(
+  test.each(IS_RELEASE ? [500, 510, 514, 515, 517, 520] : [515])(
     'is not filled by %i tombstones that are larger than their values',
     async (length) => {
       const scenario = await begin({ conflict: 'lww' })
