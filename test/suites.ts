@@ -51,8 +51,14 @@ export const RELEASE_SUITES: readonly string[] = [
   'test/system/integration/{disaster-recovery,member-procedures,production,recovery}.test.ts',
   // These repeat on real processes, or over another transport, what other files check.
   'test/partitions/processes.test.ts',
-  'test/system/integration/{auto-removal,exit-statuses}.test.ts',
+  'test/system/integration/{auto-removal,backup-snapshots,bucket-deletion,exit-statuses,large-values,lost-keys}.test.ts',
+  'test/system/integration/failures/unwritable.test.ts',
   'test/clients/client/dispatcher-failover.test.ts',
+  // These sweep over disk faults or generated cases, beside files that have the usual cases.
+  'test/dynamo/storage/{crash-in-corruption,every-disk-fault,leftovers,ranges-corruption}.test.ts',
+  'test/system/scenarios/cluster/listings/lines.property.test.ts',
+  'test/tools/transfer/{differential,export}.property.test.ts',
+  'test/server/resp/small-heap.test.ts',
   // This tests the runner of the release check.
   'test/tooling/ci/release-check.test.ts',
 ]

@@ -14,9 +14,8 @@ testSeed()
 
 const root = resolve(import.meta.dirname, '..')
 const quick = globSync(QUICK_SUITES, { cwd: root, exclude: SLOW_SUITES })
-const long = globSync('test/**/*.test.ts', { cwd: root, exclude: RELEASE_SUITES }).filter(
-  (file) => !quick.includes(file),
-)
+const release = globSync(RELEASE_SUITES, { cwd: root })
+const long = globSync('test/**/*.test.ts', { cwd: root, exclude: [...quick, ...release] })
 const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES })
 const isSharing = (file: string): boolean => sharing.includes(file)
 const globalSetup = ['scripts/harness/bundled-command.ts']
@@ -30,7 +29,8 @@ const config: ViteUserConfig = defineConfig({
       { extends: true, test: { name: 'quick-shared', include: quick.filter(isSharing), isolate: false } },
       { extends: true, test: { name: 'long', include: long, exclude: sharing, globalSetup } },
       { extends: true, test: { name: 'long-shared', include: long.filter(isSharing), isolate: false } },
-      { extends: true, test: { name: 'release', include: [...RELEASE_SUITES], globalSetup } },
+      { extends: true, test: { name: 'release', include: release, exclude: sharing, globalSetup } },
+      { extends: true, test: { name: 'release-shared', include: release.filter(isSharing), isolate: false } },
     ],
     globals: false,
     setupFiles: ['test/setup.ts'],

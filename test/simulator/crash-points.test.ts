@@ -117,15 +117,16 @@ describe('crash points', () => {
     expect(objected.length).toBeGreaterThanOrEqual(CHANGES)
   })
 
-  test('run from the command line in worker processes', { timeout: 60_000 }, async () => {
-    const of = ['--crash-points', '--workload', 'hints', '--sample', '6']
-    const all = await runScript('scripts/simulate/run.ts', ...of)
-    expect(all.stdout).toMatch(/^hints +\d+ +\d+ +6 +0$/m)
-    const one = ['--crash-points', '--point', 'hints:20:after:power-least']
-    const again = await runScript('scripts/simulate/run.ts', ...one)
-    expect(again.stdout).toContain('after operation 20: ')
-    expect([all.status, again.status]).toEqual([0, 0])
-  })
+  if (IS_RELEASE)
+    test('run from the command line in worker processes', { timeout: 60_000 }, async () => {
+      const of = ['--crash-points', '--workload', 'hints', '--sample', '6']
+      const all = await runScript('scripts/simulate/run.ts', ...of)
+      expect(all.stdout).toMatch(/^hints +\d+ +\d+ +6 +0$/m)
+      const one = ['--crash-points', '--point', 'hints:20:after:power-least']
+      const again = await runScript('scripts/simulate/run.ts', ...one)
+      expect(again.stdout).toContain('after operation 20: ')
+      expect([all.status, again.status]).toEqual([0, 0])
+    })
 
   test('have names that can be parsed and replayed', () => {
     const point = { workload: 'records', operation: 17, moment: 'after', variant: 'power-any-order-1' } as const

@@ -28,7 +28,7 @@ async function passing(workload: Workload, count: number, operationsMin: number)
 }
 
 test('ordinary seeds violate nothing, and their failed operations are mostly judged', LIMIT, async () => {
-  const results = await passing('ordinary', IS_RELEASE ? 24 : 4, 200)
+  const results = await passing('ordinary', IS_RELEASE ? 24 : 3, 200)
   for (const { faultCount } of results) expect(faultCount).toBeGreaterThanOrEqual(10)
   const [, judged, excused] = /G11 failed operations +(\d+) +(\d+)/.exec(new Report(results).text) ?? []
   // In a few seeds, one long fault can outweigh all others.
@@ -36,7 +36,7 @@ test('ordinary seeds violate nothing, and their failed operations are mostly jud
 })
 
 test('seeds of counters, sets and maps match the ledger', LIMIT, async () => {
-  for (const { verdicts } of await passing('data-types', IS_RELEASE ? 20 : 3, 40))
+  for (const { verdicts } of await passing('data-types', IS_RELEASE ? 20 : 2, 40))
     expect(verdicts['G20 ledger: judged']).toBeGreaterThan(0)
 })
 

@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { type Client, type ClientOptions, connect, UnavailableError } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import { transport } from './transports.ts'
 
 const WORKERS = 32
@@ -103,88 +104,89 @@ test('a set without a read quorum replaces what the client last saw', { timeout:
   expect((await bucket.getEntry('key', { r: 'all' })).siblings).toMatchObject([{ value: 'still during' }])
 })
 
-test('3,000 mixed calls succeed while nodes crash and one joins, and no write is lost or shown twice', async () => {
-  const db = await open()
-  await db.createBucket('last', { conflict: 'lww' })
-  const plain = db.bucket<number>('plain')
-  const last = db.bucket<number>('last')
-  const lists = db.bucket<number[]>('lists', { merge: union })
-  const expected = new Map<string, number | undefined>()
-  const added = range(WORKERS * 4).map((): number[] => [])
-  const coordinators = new Set<string>()
-  let calls = 0
-  let isCalm = false
-  /** Beyond this many calls the workers slow down, which leaves the machine to a node that is starting. */
-  let fullSpeedUntil = 0
-  let isCrashing = false
-  const writing = new Set<number>()
-  /** Values whose first attempt may be on a crashed node's disk alone. A delete cannot replace that attempt. */
-  const inDoubt = new Set<unknown>()
-  const expectValue = (key: string, value: unknown): void => {
-    if (expected.get(key) !== undefined || !inDoubt.has(value)) expect([key, value]).toEqual([key, expected.get(key)])
-  }
+if (IS_RELEASE)
+  test('3,000 mixed calls succeed while nodes crash and one joins, and no write is lost or shown twice', async () => {
+    const db = await open()
+    await db.createBucket('last', { conflict: 'lww' })
+    const plain = db.bucket<number>('plain')
+    const last = db.bucket<number>('last')
+    const lists = db.bucket<number[]>('lists', { merge: union })
+    const expected = new Map<string, number | undefined>()
+    const added = range(WORKERS * 4).map((): number[] => [])
+    const coordinators = new Set<string>()
+    let calls = 0
+    let isCalm = false
+    /** Beyond this many calls the workers slow down, which leaves the machine to a node that is starting. */
+    let fullSpeedUntil = 0
+    let isCrashing = false
+    const writing = new Set<number>()
+    /** Values whose first attempt may be on a crashed node's disk alone. A delete cannot replace that attempt. */
+    const inDoubt = new Set<unknown>()
+    const expectValue = (key: string, value: unknown): void => {
+      if (expected.get(key) !== undefined || !inDoubt.has(value)) expect([key, value]).toEqual([key, expected.get(key)])
+    }
 
-  async function work(worker: number): Promise<void> {
-    for (let step = 0; calls < CALLS || !isCalm; step++) {
-      if (calls >= fullSpeedUntil && !isCalm) await delay(200)
-      const number = calls++
-      const bucket = step % 3 === 0 ? last : plain
-      const key = `${bucket.name}-${worker}-${(step >> 3) % 4}`
-      const kind = (step * 5 + (step >> 5)) % 8
-      if (kind < 3) {
-        if (bucket === plain) writing.add(number)
-        if (bucket === plain && isCrashing) inDoubt.add(number)
-        coordinators.add((await bucket.set(key, number)).receipt.node)
-        expected.set(key, number)
-        writing.delete(number)
-      } else if (kind < 6) expectValue(key, await bucket.get(key))
-      else if (kind === 6) {
-        await bucket.delete(key)
-        expected.set(key, undefined)
-      } else {
-        await lists.update(String(number % added.length), (list = []) => [...list, number])
-        added[number % added.length]!.push(number)
+    async function work(worker: number): Promise<void> {
+      for (let step = 0; calls < CALLS || !isCalm; step++) {
+        if (calls >= fullSpeedUntil && !isCalm) await delay(200)
+        const number = calls++
+        const bucket = step % 3 === 0 ? last : plain
+        const key = `${bucket.name}-${worker}-${(step >> 3) % 4}`
+        const kind = (step * 5 + (step >> 5)) % 8
+        if (kind < 3) {
+          if (bucket === plain) writing.add(number)
+          if (bucket === plain && isCrashing) inDoubt.add(number)
+          coordinators.add((await bucket.set(key, number)).receipt.node)
+          expected.set(key, number)
+          writing.delete(number)
+        } else if (kind < 6) expectValue(key, await bucket.get(key))
+        else if (kind === 6) {
+          await bucket.delete(key)
+          expected.set(key, undefined)
+        } else {
+          await lists.update(String(number % added.length), (list = []) => [...list, number])
+          added[number % added.length]!.push(number)
+        }
       }
     }
-  }
 
-  async function disturb(): Promise<void> {
-    const moreCalls = async (): Promise<void> => {
-      const from = calls
-      fullSpeedUntil = from + CALLS / 7
-      await expect.poll(() => calls - from, { timeout: 120_000 }).toBeGreaterThan(CALLS / 10)
-    }
-    try {
-      for (const node of range(3)) {
-        await moreCalls()
-        for (const number of writing) inDoubt.add(number)
-        isCrashing = true
-        await cluster.kill(node)
-        isCrashing = false
-        await moreCalls()
-        await cluster.restart(node)
+    async function disturb(): Promise<void> {
+      const moreCalls = async (): Promise<void> => {
+        const from = calls
+        fullSpeedUntil = from + CALLS / 7
+        await expect.poll(() => calls - from, { timeout: 120_000 }).toBeGreaterThan(CALLS / 10)
       }
-      await moreCalls()
-      await cluster.addNode()
-      await expect.poll(() => coordinators.has('node-3'), { timeout: 120_000 }).toBe(true)
-    } finally {
-      isCalm = true
+      try {
+        for (const node of range(3)) {
+          await moreCalls()
+          for (const number of writing) inDoubt.add(number)
+          isCrashing = true
+          await cluster.kill(node)
+          isCrashing = false
+          await moreCalls()
+          await cluster.restart(node)
+        }
+        await moreCalls()
+        await cluster.addNode()
+        await expect.poll(() => coordinators.has('node-3'), { timeout: 120_000 }).toBe(true)
+      } finally {
+        isCalm = true
+      }
     }
-  }
 
-  await Promise.all([disturb(), ...range(WORKERS).map(work)])
+    await Promise.all([disturb(), ...range(WORKERS).map(work)])
 
-  const other = await open({}, cluster.node(3).url)
-  await Promise.all(
-    [...expected].map(async ([key, value]) => {
-      const entry = await other.bucket(key.split('-')[0]!).getEntry(key, { r: 'all' })
-      expectValue(key, entry.value)
-      expect(entry.siblings.filter((sibling) => sibling.value === value).length).toBeLessThan(2)
-    }),
-  )
-  const merged = await other.bucket('lists', { merge: union }).getMany(added.map((_, index) => String(index)))
-  expect(merged.map((list = []) => list.toSorted((a, b) => a - b))).toEqual(added.map((list) => union([list])))
-}, 600_000)
+    const other = await open({}, cluster.node(3).url)
+    await Promise.all(
+      [...expected].map(async ([key, value]) => {
+        const entry = await other.bucket(key.split('-')[0]!).getEntry(key, { r: 'all' })
+        expectValue(key, entry.value)
+        expect(entry.siblings.filter((sibling) => sibling.value === value).length).toBeLessThan(2)
+      }),
+    )
+    const merged = await other.bucket('lists', { merge: union }).getMany(added.map((_, index) => String(index)))
+    expect(merged.map((list = []) => list.toSorted((a, b) => a - b))).toEqual(added.map((list) => union([list])))
+  }, 600_000)
 
 test('with every node down a call fails and lists what it tried, and the client recovers', async () => {
   const bucket = (await open()).bucket('plain')

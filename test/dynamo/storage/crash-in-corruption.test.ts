@@ -5,7 +5,6 @@
 import { expect, test } from 'vitest'
 import { contentOf, differenceOf } from '../../../src/simulator/crash-points/content.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
-import { IS_RELEASE } from '../../suites.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { type Directory, limitsOf, makeDirectory, type Plan, PLANS } from './directories.ts'
 import { openStorage } from './fixture.ts'
@@ -124,5 +123,5 @@ test.each(LAYOUTS)('$name', { timeout: 120_000 }, async (plan) => {
   }
   console.log(`${plan.name}: ${crashes} crashes`)
   expect(wrong.slice(0, 10)).toEqual([])
-  expect(crashes).toBeGreaterThan(IS_RELEASE ? 75 : 20)
+  expect(crashes).toBeGreaterThan(75)
 })

@@ -4,13 +4,12 @@
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
-import { IS_RELEASE } from '../../suites.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage } from './fixture.ts'
 
 const PARTITIONS = [0, 16, 17, 35, 51, 67, 83, 99, 4000, 65_535]
 const OPTIONS = { segmentBytesMax: 4000, checkpointBytesMin: 1500 }
-const CRASH_EFFECTS = IS_RELEASE ? (['killed', 'least', 'some'] as const) : (['some'] as const)
+const CRASH_EFFECTS = ['killed', 'least', 'some'] as const
 
 let counter = 0
 

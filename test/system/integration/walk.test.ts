@@ -112,7 +112,7 @@ describe('the examples in the manual', () => {
 
   it.for([
     ['the capacity guide', page('docs/operations/capacity.md'), 1],
-    ['the recipes', page('docs/operations/recipes.md'), 15],
+    ...(IS_RELEASE ? [['the recipes', page('docs/operations/recipes.md'), 15] as const] : []),
     ['the example of leases', page('examples/leases.md'), 10],
   ] as const)('print what is shown in %s', { timeout: 240_000 }, async ([, markdown, stepsMin]) => {
     expect(await play(markdown)).toBeGreaterThanOrEqual(stepsMin)

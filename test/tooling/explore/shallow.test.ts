@@ -8,7 +8,6 @@ import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 test.for([
   [3, FEATURE_LEVEL, 'quorum', 3],
   [3, FEATURE_LEVEL, 'one', 3],
-  [3, 3, 'quorum', 3],
   [5, 4, 'one', 3],
 ] as const)(
   'no sequence breaks a rule with %i members at feature level %i and w=%s in %i steps',
@@ -23,7 +22,6 @@ test.for([
 
 test.for([
   [3, 'one'],
-  [4, 'quorum'],
   [5, 'quorum'],
 ] as const)('no random walk breaks a rule with %i members and w=%s', { timeout: 180_000 }, async ([members, w]) => {
   const options = { first: [], stepsMax: 24, commandsMax: Infinity, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }

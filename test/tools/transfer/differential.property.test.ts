@@ -7,7 +7,6 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { runCli } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
-import { IS_RELEASE } from '../../suites.ts'
 import { type Line, readBackup, writeBackup } from './backups.ts'
 import { servedNode } from './served-node.ts'
 
@@ -105,5 +104,5 @@ test.each(OPTIONS)('both kinds of backup restore alike with %s', { timeout: 300_
     expect(expected.status).not.toBe(2)
     expect(await outcomeOf(path('difference'), '--base', path('base'))).toEqual(expected)
   })
-  await fc.assert(property, { numRuns: IS_RELEASE ? 3 : 1, endOnFailure: true })
+  await fc.assert(property, { numRuns: 3, endOnFailure: true })
 })
