@@ -20,8 +20,8 @@ const filters = given.filter((argument) => argument !== '--all')
 // A run may be interrupted, so the advice comes both first and last.
 process.stdout.write(replayAdvice())
 
-const projects = runsAll ? ['quick', 'long'] : mode === 'files' ? [] : [mode]
-const suites = await runSuites([...projects.map((name) => `--project=${name}*`), ...filters])
+const projects = (runsAll ? ['quick', 'long'] : [mode]).map((name) => `--project=${name}*`)
+const suites = await runSuites(mode === 'files' ? filters : [...projects, ...filters])
 
 for (const failure of suites.remarks) process.stdout.write(`failed: ${failure}\n`)
 process.stdout.write(replayAdvice())
