@@ -1,6 +1,7 @@
 // Facts about an address that a node listens on: how far it can be reached, a free port on it, and why it cannot be
 // bound.
 
+import { randomInt } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
 import { BlockList, createServer, isIP } from 'node:net'
 import { QuorateError } from '../../errors.ts'
@@ -13,6 +14,11 @@ LOOPBACK.addAddress('::1', 'ipv6')
 const WILDCARD = new BlockList()
 WILDCARD.addAddress('0.0.0.0', 'ipv4')
 WILDCARD.addAddress('::', 'ipv6')
+
+/** The private ports above the range from which Linux takes those of outgoing connections and of port 0. */
+const CHOSEN_PORT_MIN = 61_000
+const CHOSEN_PORTS = 65_536 - CHOSEN_PORT_MIN
+let portsTried = randomInt(CHOSEN_PORTS)
 
 export interface ListenAddress {
   /** A name or an IP address, without brackets. */
@@ -43,9 +49,21 @@ function contains(list: BlockList, host: string): boolean {
   return family !== 0 && list.check(host, family === 6 ? 'ipv6' : 'ipv4')
 }
 
-/** The given port or, for port 0, one that is free now. */
+/**
+ * The given port or, for port 0, a free one that no earlier call has returned. The kernel must not choose it: the port
+ * is unbound until the node listens, and in that time the kernel could give it to another socket.
+ */
 export async function choosePort(address: ListenAddress): Promise<number> {
-  return address.port === 0 ? bindBriefly(address) : address.port
+  if (address.port !== 0) return address.port
+  for (let left = CHOSEN_PORTS; ; left--) {
+    const port = CHOSEN_PORT_MIN + (portsTried++ % CHOSEN_PORTS)
+    try {
+      await bindBriefly({ ...address, port })
+      return port
+    } catch (error) {
+      if (systemCode(error) !== 'EADDRINUSE' || left === 1) throw error
+    }
+  }
 }
 
 /** Rejects with `config` if the port cannot be bound now. */
@@ -53,14 +71,11 @@ export async function requireFreePort(address: ListenAddress): Promise<void> {
   await explainingListen(address, bindBriefly(address))
 }
 
-function bindBriefly({ host, port }: ListenAddress): Promise<number> {
+function bindBriefly({ host, port }: ListenAddress): Promise<void> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy())
     server.once('error', reject)
-    server.listen({ host, port }, () => {
-      const bound = server.address()
-      server.close(() => resolve(bound !== null && typeof bound === 'object' ? bound.port : 0))
-    })
+    server.listen({ host, port }, () => server.close(() => resolve()))
   })
 }
 

@@ -6,7 +6,7 @@ import { createServer } from 'node:net'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import { warnOfWeakSecret } from '../../../src/tools/cli/startup/start-warnings.ts'
-import { explainingListen, isLoopback, isWildcard } from '../../../src/server/io/listen-address.ts'
+import { choosePort, explainingListen, isLoopback, isWildcard } from '../../../src/server/io/listen-address.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { IPV6_LOOPBACK } from '../../server/io/ipv6.ts'
 import { put, StartedNode, WITHIN_MS } from './started-node.ts'
@@ -31,6 +31,19 @@ test.skipIf(IPV6_LOOPBACK === undefined)('nodes form a cluster over IPv6, with o
   const cluster = await (await fetch(`${urls[2]}/v1/cluster`)).text()
   for (const offset of [0, 1, 10, 11, 20, 21]) expect(cluster).toContain(`"[::1]:${base + offset}"`)
   for (const node of nodes) expect(node.stderr).not.toContain('beyond loopback')
+})
+
+test('port 0 becomes a port that is neither taken, nor chosen twice, nor one that Linux hands out', async () => {
+  const any = { host: '127.0.0.1', port: 0, hostFlag: '--host', portFlag: '--port' }
+  const first = await choosePort(any)
+  const taken = first === 65_535 ? 61_000 : first + 1
+  const holder = createServer().listen({ host: any.host, port: taken })
+  onTestFinished(() => void holder.close())
+  // If another process holds the port, it is just as taken.
+  await once(holder, 'listening').catch(() => {})
+  const chosen = await Promise.all(Array.from({ length: 20 }, () => choosePort(any)))
+  expect(new Set([first, taken, ...chosen]).size).toBe(22)
+  expect(Math.min(first, ...chosen)).toBeGreaterThan(60_999)
 })
 
 /** Returns the status of a browser's request that has `name` as its Host. */

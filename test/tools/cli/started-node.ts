@@ -8,11 +8,15 @@ import { devNull, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { onTestFinished } from 'vitest'
+import { freePorts } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { ChildNode, withoutSettings } from '../../../src/tools/cli/processes/child-node.ts'
 
 export const WITHIN_MS = 60_000
 const QUIET = '--disable-warning=ExperimentalWarning'
+/** Nodes take these in turn, so a restarted node has other ports. No test runs more nodes at a time. */
+const PORTS = await freePorts(8)
+let started = 0
 
 export function scratchDirectory(): string {
   const path = mkdtempSync(join(tmpdir(), 'quorate-start-'))
@@ -30,7 +34,8 @@ export class StartedNode {
 
   /** `flags` override the defaults: the name `n` and free ports. */
   constructor(flags: Readonly<Record<string, string | number | true>>, before: string = '') {
-    const all = { name: 'n', port: 0, 'peer-port': 0, 'clock-bound-ms': 50, ...flags }
+    const { client, peer } = PORTS[started++ % PORTS.length]!
+    const all = { name: 'n', port: client, 'peer-port': peer, 'clock-bound-ms': 50, ...flags }
     const args = Object.entries<string | number | true>(all).map(([flag, value]) =>
       value === true ? `--${flag}` : `--${flag}=${value}`,
     )
