@@ -11,7 +11,7 @@ import type { RouteLatency } from '../../support/telemetry/latency.ts'
 import type { TrafficKind } from '../../support/telemetry/traffic.ts'
 import { PREFLIGHT_ROUTE } from './requests/allowed-origins.ts'
 import { documentPermission, refusalOfAccess } from './guards/authorization.ts'
-import { refuseMisplacedParameters } from './guards/misplaced-parameters.ts'
+import { checkParameters, IGNORED_PARAMETERS, refusalOfHeaders } from './guards/other-words.ts'
 import { endUnread, keepsAlive } from './connections/connections.ts'
 import { isTemporary, sendRetry, wantsEvents } from './responses/event-stream.ts'
 import { problemOfError, refusalOfRejected } from './errors/failures.ts'
@@ -62,7 +62,6 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.decorateRequest('routedAtMs', 0)
   app.decorateRequest('principal')
   app.addHook('onRoute', documentPermission)
-  app.addHook('onRoute', refuseMisplacedParameters)
   const document = openApiDocument(app, node.version)
   const record = measureResponses(app, parts)
   app.setNotFoundHandler(errors.answerUnmatched)
@@ -105,6 +104,8 @@ function errorResponders({ node, logger, access, allow, countOverloaded }: AppPa
   }
   const answerProblem = (request: FastifyRequest, reply: FastifyReply, problem: Problem): FastifyReply => {
     if (isTemporary(problem) && resumesStream(request)) return sendRetry(reply, problem)
+    // The parameter that is refused was not ignored.
+    if (problem.code === 'bad-query') reply.raw.removeHeader(IGNORED_PARAMETERS)
     const { url } = request
     if (isKeyTarget(url)) {
       const names = namesOfTarget(url)
@@ -267,10 +268,15 @@ function admitRequests(
       refusalOfCluster(node, request.raw)
     if (refusal !== null) return done(refusal)
     const caller = callerOf(request.raw)
-    if (isForService(request)) {
+    const isOnKeys = isForService(request)
+    if (isOnKeys) {
       if (caller !== undefined) caller.isForService = true
       if (admission.refusesAll(caller?.isOverdue)) return shed(request, reply)
     }
+    const hasQuery = request.url.includes('?') && !request.is404
+    const misworded =
+      (isOnKeys ? refusalOfHeaders(request) : null) ?? (hasQuery ? checkParameters(request, reply) : null)
+    if (misworded !== null) return done(misworded)
     if (caller?.awaitsContinue) reply.raw.writeContinue()
     if (request.is404) answerUnmatched(request, reply)
     else done()

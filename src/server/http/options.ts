@@ -42,7 +42,7 @@ export type OperationName = (typeof KEY | typeof LEASE)[number] | 'list' | 'dele
 interface Names extends Readonly<Partial<Record<'header' | 'parameter' | 'field', string | undefined>>> {
   /**
    * What the client and other stores call the option. It is set, even if empty, for each option that a write must not
-   * ignore. A write refuses all names of such an option in its query, except for `parameter`.
+   * ignore. A write refuses all names of such an option in its query, except for `parameter`, and these as headers.
    */
   readonly synonyms?: readonly string[] | undefined
 }
@@ -80,6 +80,13 @@ const EXPIRY_NAMES = [
   'expiry',
   'expiration',
   'expirationTtl',
+  'expireAfter',
+  'deleteAt',
+  'deleteAfter',
+  'ex',
+  'px',
+  'exAt',
+  'pxAt',
 ]
 
 export const OPTIONS = {
@@ -126,7 +133,7 @@ export const OPTIONS = {
     'Time until the value expires. Default: the bucket’s.',
   ),
   context: option(
-    { header: 'quorate-context', field: 'context', synonyms: ['causalContext', 'vclock'] },
+    { header: 'quorate-context', field: 'context', synonyms: ['causalContext', 'vclock', 'overwrite', 'replace'] },
     token(4096),
     KEY,
     'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect. An increment ignores it.',
@@ -196,14 +203,14 @@ export const OPTIONS = {
     {
       header: 'if-match',
       field: 'ifMatch',
-      synonyms: ['cas', 'ifExists', 'ifRevision', 'ifVersion', 'ifUnmodifiedSince', 'prevIndex', 'prevValue'],
+      synonyms: ['cas', 'xx', 'ifExists', 'ifRevision', 'ifVersion', 'ifUnmodifiedSince', 'prevIndex', 'prevValue'],
     },
     ENTITY_TAGS,
     KEY,
     '`*` or entity tags. The request succeeds only if the current ETag is one of them. Weak tags never match.',
   ),
   ifNoneMatch: option(
-    { header: 'if-none-match', field: 'ifNoneMatch', synonyms: ['cas', 'ifAbsent', 'ifNotExists', 'prevExist'] },
+    { header: 'if-none-match', field: 'ifNoneMatch', synonyms: ['cas', 'nx', 'ifAbsent', 'ifNotExists', 'prevExist'] },
     ENTITY_TAGS,
     KEY,
     'On PUT and DELETE: `*`, to write only if the key has no live value. On GET and HEAD: `*` or entity tags; a match returns 304.',

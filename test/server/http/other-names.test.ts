@@ -71,7 +71,7 @@ test('a consistency level is refused wherever R is an option', async () => {
 })
 
 test('other unknown parameters are ignored', async () => {
-  expect(await ask('PUT /v1/kv/b/k?replicas=5&quorum=true')).toEqual({ status: 201 })
+  expect(await ask('PUT /v1/kv/b/k?replicas=5&fresh=true')).toEqual({ status: 201 })
 })
 
 test.each(['PUT', 'POST', 'DELETE'])('%s with one name is told that a key needs a bucket', async (method) => {

@@ -34,11 +34,18 @@ const SYNONYMS: ReadonlyMap<string, string> = new Map([
   ['since', 'cursor'],
 ])
 
-/** What other stores call N, and their one option for both R and W, as `letters` returns them. */
+/** What other stores call N, as `letters` returns it. */
 const N_NAMES: ReadonlySet<string> = new Set(['n', 'nval', 'replicas', 'replicationfactor'])
-const CONSISTENCY_NAME = /^(?:read|write)?(?:consistency(?:level)?|quorum)$/
 
-const CONSISTENCY_ADVICE =
+/** What other stores call R and W, as `wordsOf` returns it. It matches whole names, so `X-Consistent-Hash` passes. */
+const QUORUM_NAME =
+  /^(?:read|write|strong|strongly|strict|sloppy|basic|serial|require|required|min|use|[rw])*(?:consistent|consistency|quorums?|lineari[sz]able)(?:reads?|writes?|level|mode|size|[rw])*$|^(?:read|write)concern(?:level)?$|^strong(?:read)?$/
+/** These names mean other things too, such as a password or a pull request, so the value decides. */
+const SHORT_QUORUM_NAME = /^(?:[pd]?[rw]|rw|cl|acks|level|readlevel|writelevel)$/
+const QUORUM_VALUE = /^(?:|\d|1[0-5]|one|two|three|all|default|majority|strong|linearizable|(?:local_|each_)?quorum)$/i
+const VENDOR_PREFIX = /^x[-_](?:(?:riak|consul|ms|amz)[-_])?/i
+
+export const CONSISTENCY_ADVICE =
   'choose the consistency of a read with Quorate-R or ?r=, and of a write with Quorate-W or ?w=. Each is one, quorum, all or a number of replicas'
 
 /** Bounds the work of comparing two names. */
@@ -55,6 +62,25 @@ export function unknownHeader(headers: IncomingHttpHeaders): string | null {
   return null
 }
 
+/** The header of ours that `name` spells with a slip in its first word, such as `Qourate-W`. Null for other names. */
+export function headerMeantBy(name: string): string | null {
+  const [, first = '', rest = ''] = /^(?:x[-_])?([a-z]{5,9})[-_](.{1,200})$/.exec(name) ?? []
+  if (first === 'quorate' || (first !== 'quorum' && editDistance(first, 'quorate', 1) > 2)) return null
+  if (rest.startsWith('meta-')) return headerTitle(`quorate-${rest}`)
+  const meant = rest === 'expires' ? 'ttl' : letters(rest)
+  return REQUEST_HEADERS.find((ours) => letters(ours) === meant) ?? null
+}
+
+/** Whether a parameter or header with this name asks for a quorum, at least with some values. */
+export function mayAskForQuorum(name: string): boolean {
+  return asksForQuorum(name, '')
+}
+
+export function asksForQuorum(name: string, value: string): boolean {
+  const words = wordsOf(name.slice(0, COMPARED_CHARS_MAX).replace(VENDOR_PREFIX, ''))
+  return QUORUM_NAME.test(words) || (SHORT_QUORUM_NAME.test(words) && QUORUM_VALUE.test(value))
+}
+
 /** The example has the N that was asked for, if that is a valid one. */
 export function adviceOnN(bucket: string = 'NAME', asked?: unknown): string {
   const n = typeof asked === 'string' && /^(?:[1-9]|1[0-5])$/.test(asked) ? asked : '5'
@@ -64,7 +90,7 @@ export function adviceOnN(bucket: string = 'NAME', asked?: unknown): string {
 /** For a name that asks for N or for a consistency level, the nearest spelling would mislead. Null for other names. */
 export function adviceOnQuorums(name: string): string | null {
   if (N_NAMES.has(letters(name))) return adviceOnN()
-  return CONSISTENCY_NAME.test(letters(name)) ? CONSISTENCY_ADVICE : null
+  return QUORUM_NAME.test(letters(name)) ? CONSISTENCY_ADVICE : null
 }
 
 export function refusalOfUnknownHeader(name: string): Refusal {
@@ -97,10 +123,6 @@ export function refusalOfNearMiss(given: readonly string[], known: readonly stri
   }
   for (const name of given) {
     if (known.includes(name)) continue
-    if (known.includes('r') && letters(name) === 'consistency') {
-      const detail = `unknown query parameter ${quoted(name)}; ${CONSISTENCY_ADVICE}`
-      return new Refusal('bad-query', detail, { fields: { parameter: name } })
-    }
     const nearest = known.find((one) => isNearMiss(name, one))
     if (nearest === undefined) continue
     const detail = `unknown query parameter ${quoted(name)}; did you mean ${nearest}?`
@@ -134,6 +156,14 @@ export function letters(name: string): string {
     .replace(OUR_PREFIX, '')
     .replace(/(?<=[a-z])[-_](?=[a-z])|\[\]$/gi, '')
     .toLowerCase()
+}
+
+/** A name without its case, our header prefix and any separators. A leading `_` stays: it marks a library's own name. */
+export function wordsOf(name: string): string {
+  return name
+    .toLowerCase()
+    .replace(/(?!^)[^a-z0-9]/g, '')
+    .replace(/^x?quorate/, '')
 }
 
 function distance(first: string, second: string): number {

@@ -15,6 +15,10 @@ const INCIDENTAL = /^(?:_|x-|utm_)/i
 const TRACING =
   /^(?:(?:x|client|parent)?(?:req|request|correlation|trace|span)id|rid|traceparent|tracestate|baggage|b3|sentrytrace)$/
 
+export function isIncidental(parameter: string): boolean {
+  return INCIDENTAL.test(parameter) || TRACING.test(parameter.toLowerCase().replace(/[-_.]/g, ''))
+}
+
 /** `advice` says what the route does, and what to use instead. A route honours the parameters in its schema. */
 export function refuseNarrowing(schema: FastifySchema, advice: string): preValidationHookHandler {
   const honoured = Object.keys((schema.querystring as RequestSchema | undefined)?.properties ?? {})
@@ -47,10 +51,7 @@ export function refuseTrial(advice: string): preValidationHookHandler {
 
 /** For a route whose query selects what it destroys. Any unknown parameter may be a filter, or a part of a value. */
 export function refusalOfUnknownParameter(query: object, honoured: readonly string[], advice: string): Refusal | null {
-  const parameter = Object.keys(query).find(
-    (name) =>
-      !honoured.includes(name) && !INCIDENTAL.test(name) && !TRACING.test(name.toLowerCase().replace(/[-_.]/g, '')),
-  )
+  const parameter = Object.keys(query).find((name) => !honoured.includes(name) && !isIncidental(name))
   if (parameter === undefined) return null
   return refusalOfNearMiss([parameter], honoured) ?? refusalOfParameter(parameter, advice)
 }

@@ -36,7 +36,7 @@ async function describe(routes: readonly RouteOptions[], version: string): Promi
         title: 'Quorate',
         version,
         description:
-          'A leaderless, Dynamo-style quorum key-value store. Errors are RFC 9457 problem details. Responses under /v1 carry `Cache-Control: no-store`.',
+          'A leaderless, Dynamo-style quorum key-value store. Errors are RFC 9457 problem details. Responses under /v1 carry `Cache-Control: no-store`, and name in `Ignored-Parameters` the first eight query parameters that their route does not take.',
         license: { name: 'MIT', identifier: 'MIT' },
       },
       servers: [{ url: '/', description: 'The node that serves this document. Every node serves the whole API.' }],

@@ -1,4 +1,4 @@
-// A query parameter that names a field of the route's body, or a write's option, is honoured or refused, on every route.
+// An option in other words, as a parameter or a header, is honoured or refused. Any other parameter is named as ignored.
 
 import { afterAll, expect, test } from 'vitest'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
@@ -125,4 +125,113 @@ test('a refused write changes nothing, while reads and unrelated names pass', as
   }
   expect((await app.inject(`${url}?ifMatch=0&context=a`)).body).toBe('first')
   expect((await app.inject({ method: 'DELETE', url: `${url}?ttlSeconds=1` })).statusCode).toBe(204)
+})
+
+const KEY = '/v1/kv/words/k'
+const BATCH = { ops: [{ op: 'get', bucket: 'words', key: 'k' }] }
+const WITH_QUORUMS = [
+  { method: 'GET', url: KEY },
+  { method: 'PUT', url: KEY },
+  { method: 'DELETE', url: KEY },
+  { method: 'GET', url: '/v1/kv/words' },
+  { method: 'POST', url: '/v1/batch', payload: BATCH },
+] as const
+
+test.each([
+  ...[
+    'consistent',
+    'ConsistentRead',
+    'consistencyLevel',
+    'read-consistency',
+    'quorum',
+    'write_quorum',
+    'sloppy_quorum',
+  ],
+  ...['pr', 'pw', 'dw', 'CL', 'X-Consistency', 'X-Riak-PR', 'x-ms-consistency-level', 'writeConcern', 'linearizable'],
+])('%s is told how to ask for a quorum, as a parameter and as a header', async (name) => {
+  const detail = expect.stringMatching(/Quorate-R or \?r=.*Quorate-W or \?w=/) as string
+  for (const request of WITH_QUORUMS) {
+    const inQuery = await app.inject({ ...request, query: { [name]: '2' } })
+    expect(inQuery.json()).toMatchObject({ status: 400, code: 'bad-query', parameter: name, detail })
+    expect(inQuery.headers).not.toHaveProperty('ignored-parameters')
+    const inHeader = await app.inject({ ...request, headers: { [name]: '2' } })
+    expect(inHeader.json()).toMatchObject({ status: 400, code: 'bad-header', header: name.toLowerCase(), detail })
+  }
+})
+
+test.each([
+  ['Qourate-W', 'Quorate-W'],
+  ['Quorum-W', 'Quorate-W'],
+  ['Quorat-Context', 'Quorate-Context'],
+  ['X-Qorate_TTL', 'Quorate-TTL'],
+  ['Crate-R', null],
+  ['Quorrate-Meta-Colour', 'Quorate-Meta-Colour'],
+  ['X-Range', null],
+  ['X-If-Match', null],
+  ['Quota-Used', null],
+  ['X-Consistent-Hash', null],
+  ['X-PR', null],
+  ['Expires', null],
+  ['X-Context', null],
+  ['Quorate-Meta-Quorum', null],
+])('the header %s is taken for %s', async (name, meant) => {
+  for (const request of [...WITH_QUORUMS, ...WITH_QUORUMS]) {
+    const { statusCode, body } = await app.inject({ ...request, headers: { [name]: '1234' } })
+    if (meant === null) expect(statusCode, body).not.toBe(400)
+    else expect(body).toContain(`send ${meant} instead`)
+  }
+})
+
+test.each([
+  ['EX', 'Quorate-TTL'],
+  ['px', 'Quorate-TTL'],
+  ['Expires-In', 'Quorate-TTL'],
+  ['NX', 'If-None-Match: *'],
+  ['XX', 'If-Match: *'],
+  ['overwrite', 'Quorate-Context: latest'],
+])('on a write, %s is told to use %s, and a read ignores it', async (name, form) => {
+  const url = `/v1/kv/words/${name}`
+  for (const place of ['query', 'headers']) {
+    const option = { [place]: { [name]: '60' } }
+    for (const write of [
+      { method: 'PUT', url },
+      { method: 'POST', url: '/v1/batch', payload: BATCH },
+    ] as const)
+      expect((await app.inject({ ...write, ...option })).body).toContain(`the header ${form}`)
+    expect((await app.inject({ url, ...option })).statusCode).toBe(404)
+  }
+})
+
+test('Quorate-Expires sets no expiry, and passes only among the headers of the response that had it', async () => {
+  const url = '/v1/kv/words/expiring'
+  const put = (headers: Record<string, unknown>) => app.inject({ method: 'PUT', url, headers: headers as never })
+  await put({ 'quorate-ttl': '1h' })
+  const { headers } = await app.inject(url)
+  const expires = { 'quorate-expires': headers['quorate-expires'] }
+  for (const more of [{}, { 'quorate-context': 'latest' }, { 'x-ttl': '5' }])
+    expect((await put({ ...expires, ...more })).body).toContain('the header Quorate-TTL')
+  expect((await put({ ttl: '5' })).body).toContain('the header Quorate-TTL')
+  for (const name of ['quorate-context', 'quorate-receipt'])
+    expect((await put({ ...expires, [name]: headers[name] })).statusCode).toBe(204)
+  expect((await app.inject({ url, headers: expires as never })).statusCode).not.toBe(400)
+})
+
+test('every route under /v1 names the parameters that it ignores, whatever its status', async () => {
+  const ignoredBy = async (url: string, method = 'GET'): Promise<unknown> =>
+    (await app.inject({ method: method as 'GET', url })).headers['ignored-parameters']
+  for (const [path, operations] of Object.entries(paths)) {
+    if (!path.startsWith('/v1/') || !('get' in operations) || path.endsWith('/watch')) continue
+    expect(await ignoredBy(`${path.replaceAll(/\{\w+\}/g, 'nothing')}?fresh=1`), path).toBe('fresh')
+  }
+  expect(await ignoredBy(`${KEY}?a=1&w=2&n=3&_=1&utm_source=x&X-Amz-Date=1&requestId=7&pw=secret&a=2`, 'PUT')).toBe(
+    'a, pw',
+  )
+  expect(await ignoredBy(`${KEY}?ttl=5`, 'HEAD')).toBe('ttl')
+  expect(await ignoredBy(`${KEY}?r=1&=`)).toBeUndefined()
+  expect(await ignoredBy('/healthz?a')).toBeUndefined()
+  expect(await ignoredBy(`${KEY}?%C3%BC%0D%0A%2C%20b`)).toBe('%C3%BC%0D%0A%2C%20b')
+  expect(await ignoredBy(`${KEY}?a&b&c&d&e&f&g&h&i`)).toBe('a, b, c, d, e, f, g, h')
+  expect(await ignoredBy(`${KEY}?${'%F0%9F%98%80'.repeat(100)}`)).toBe('%F0%9F%98%80'.repeat(10))
+  const sentBack = await app.inject({ method: 'PUT', url: KEY, headers: { 'ignored-parameters': 'a' } })
+  expect(sentBack.statusCode).toBe(204)
 })

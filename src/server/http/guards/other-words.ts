@@ -1,0 +1,201 @@
+// Refuses a request that asks for an option in words which its route would ignore: a field of the body in the query, an
+// option of a write in the wrong form, or another store's name for a quorum. Ignoring `?ifMatch=` would report success
+// for an unconditional write, and ignoring `?consistent` would pass off a stale value as current.
+//
+// No list of words is complete, so the response also names the parameters that were ignored.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import {
+  asksForQuorum,
+  CONSISTENCY_ADVICE,
+  headerMeantBy,
+  letters,
+  mayAskForQuorum,
+  wordsOf,
+} from '../errors/misspellings.ts'
+import { Refusal } from '../errors/problems.ts'
+import type { RequestSchema } from '../errors/schema-mismatch.ts'
+import { headerTitle, quoted } from '../errors/wording.ts'
+import { HEADER_NAMES, type Option, OPTIONS } from '../options.ts'
+import { isIncidental } from './narrowing.ts'
+
+/** It lacks our prefix, because nodes up to 0.8.0 would refuse it from a client that sends a response's headers back. */
+export const IGNORED_PARAMETERS = 'ignored-parameters'
+const IGNORED_NAMES_MAX = 8
+const IGNORED_NAME_BYTES_MAX = 128
+
+/** A route describes its body by one schema, or by one for each media type. */
+type BodySchema = RequestSchema & { readonly content?: Readonly<Record<string, { readonly schema: RequestSchema }>> }
+
+/** The names that a route declares. */
+type RouteNames = Readonly<Record<'headers' | 'parameters' | 'fields', readonly string[]>>
+
+/** What a route takes, and what to send in place of a name that it does not take. */
+interface Vocabulary {
+  readonly parameters: readonly string[]
+  readonly takesQuorum: boolean
+  /** Whether `guards/replication-factor.ts` checks `?n=`. */
+  readonly checksN: boolean
+  /** By the `letters` of a name. */
+  readonly formOfField: ReadonlyMap<string, string>
+  /** By the `wordsOf` a name. */
+  readonly formOfOption: ReadonlyMap<string, string>
+}
+
+const ALL_OPTIONS: readonly Option<unknown>[] = Object.values(OPTIONS)
+
+/** The words that stand for one value of an option. */
+const VALUES: ReadonlyMap<string, string> = new Map([
+  ...['nx', 'ifabsent', 'ifnotexists', 'xx', 'ifexists'].map((word) => [word, '*'] as const),
+  ...['overwrite', 'replace'].map((word) => [word, 'latest'] as const),
+])
+
+/** Returns the refusal of the query, or else names the parameters that the route will ignore. */
+export function checkParameters(request: FastifyRequest, reply: FastifyReply): Refusal | null {
+  const { parameters, takesQuorum, checksN, formOfField, formOfOption } = vocabularyOf(request)
+  const query = request.query as Readonly<Record<string, unknown>>
+  const ignored: string[] = []
+  for (const parameter in query) {
+    // The query's validator checks the route's own parameters, and their misspellings.
+    if (parameters.includes(parameter) || parameters.includes(letters(parameter))) continue
+    const refuse = (advice: string): Refusal => {
+      const detail = `the query parameter ${quoted(parameter)} would have no effect; ${advice}`
+      return new Refusal('bad-query', detail, { fields: { parameter } })
+    }
+    const form = formOfField.get(letters(parameter)) ?? formOfOption.get(wordsOf(parameter))
+    if (form !== undefined) return refuse(`send ${form} instead`)
+    if (takesQuorum && asksForQuorum(parameter, String(query[parameter]))) return refuse(CONSISTENCY_ADVICE)
+    if (parameter !== '' && !isIncidental(parameter) && !(checksN && letters(parameter) === 'n'))
+      ignored.push(parameter)
+  }
+  if (ignored.length > 0 && request.url.startsWith('/v1/'))
+    reply.raw.setHeader(IGNORED_PARAMETERS, ignored.slice(0, IGNORED_NAMES_MAX).map(encodedName).join(', '))
+  return null
+}
+
+function encodedName(name: string): string {
+  let encoded = ''
+  for (const character of name.toWellFormed()) {
+    const longer = encoded + encodeURIComponent(character)
+    if (longer.length > IGNORED_NAME_BYTES_MAX) break
+    encoded = longer
+  }
+  return encoded
+}
+
+/** Header names that no route objects to. Nearly every request has only these, and so costs one lookup for each. */
+const harmless = new Set<string>()
+const HARMLESS_MAX = 1024
+const HARMLESS_CHARS_MAX = 64
+
+/** Proxies send names such as `X-Range`, so those of standard headers are never compared. */
+const STANDARD_WORDS: ReadonlySet<string> = new Set(
+  HEADER_NAMES.filter((name) => !name.startsWith('quorate-')).map(wordsOf),
+)
+const SYNONYM_WORDS: ReadonlySet<string> = new Set(
+  ALL_OPTIONS.flatMap(({ synonyms = [] }) => synonyms.map(wordsOf)).filter((word) => !STANDARD_WORDS.has(word)),
+).add('ttl')
+
+/** For the routes of keys, listings and batches. Unknown headers with our prefix have been refused before. */
+export function refusalOfHeaders(request: FastifyRequest): Refusal | null {
+  const { headers } = request.raw
+  for (const name in headers) {
+    if (harmless.has(name)) continue
+    const word = name === 'quorate-expires' ? 'ttl' : wordsOf(name.replace(/^x[-_](?:riak[-_])?/, ''))
+    const isOurs = name.startsWith('quorate-') && name !== 'quorate-expires'
+    if (isOurs || !(SYNONYM_WORDS.has(word) || mayAskForQuorum(name) || headerMeantBy(name) !== null)) {
+      if (harmless.size >= HARMLESS_MAX) harmless.clear()
+      if (name.length <= HARMLESS_CHARS_MAX) harmless.add(name)
+      continue
+    }
+    const advice = adviceOnHeader(vocabularyOf(request), headers, name, word)
+    if (advice !== null)
+      return new Refusal('bad-header', `the header ${quoted(name)} would have no effect; ${advice}`, {
+        fields: { header: name },
+      })
+  }
+  return null
+}
+
+function adviceOnHeader(
+  { takesQuorum, formOfOption }: Vocabulary,
+  headers: IncomingHttpHeaders,
+  name: string,
+  word: string,
+): string | null {
+  const meant = headerMeantBy(name)
+  if (meant !== null) return `send ${meant} instead`
+  if (takesQuorum && asksForQuorum(name, String(headers[name]))) return CONSISTENCY_ADVICE
+  // A client may send the headers of a response back with a changed value.
+  const isCopied = 'quorate-receipt' in headers || (headers['quorate-context'] ?? 'latest') !== 'latest'
+  if (name === 'quorate-expires' && isCopied) return null
+  const form = formOfOption.get(word)
+  return form === undefined ? null : `send ${form} instead`
+}
+
+/** By the schema of a route, which the HEAD of a GET shares. */
+const vocabularies = new WeakMap<object, Vocabulary>()
+const NO_SCHEMA = {}
+
+function vocabularyOf({ method, routeOptions }: FastifyRequest): Vocabulary {
+  const { schema = NO_SCHEMA, config } = routeOptions
+  let vocabulary = vocabularies.get(schema)
+  if (vocabulary !== undefined) return vocabulary
+  const names = namesOf(schema)
+  const { parameters } = names
+  const onlyInBody = names.fields.filter((field) => !parameters.includes(field))
+  // A POST that has no write quorum and needs no admin rights only reads, as that of a change feed does.
+  const isWrite = method !== 'GET' && method !== 'HEAD' && (parameters.includes('w') || config.permission === 'admin')
+  vocabulary = {
+    parameters,
+    takesQuorum: parameters.includes('r'),
+    checksN: parameters.includes('explain') || parameters.includes('after'),
+    formOfField: new Map(onlyInBody.map((field) => [letters(field), `${field} in the body`])),
+    formOfOption: isWrite ? formsOfOptions(names) : new Map(),
+  }
+  vocabularies.set(schema, vocabulary)
+  return vocabulary
+}
+
+/** For each name of an option that a write must not ignore, the form in which the route takes that option. */
+function formsOfOptions(names: RouteNames): Map<string, string> {
+  const forms = new Map<string, string>()
+  for (const option of ALL_OPTIONS) {
+    const { header = [], field = [], synonyms } = option
+    if (synonyms === undefined) continue
+    for (const word of new Set([header, field, synonyms].flat().map(wordsOf))) {
+      const form = formOf(option, names, VALUES.get(word))
+      // A name such as `cas` stands for either of two options.
+      if (form !== null) forms.set(word, forms.has(word) ? `${forms.get(word)} or ${form}` : form)
+    }
+  }
+  return forms
+}
+
+/** Null if the option does not apply to the route. */
+function formOf(
+  { header = '', parameter = '', field = '', type }: Option<unknown>,
+  names: RouteNames,
+  value: string | undefined,
+): string | null {
+  if (!names.headers.includes(header)) return names.fields.includes(field) ? `${field} in the body` : null
+  const asHeader = `the header ${headerTitle(header)}${value === undefined ? '' : `: ${value}`}`
+  return names.parameters.includes(parameter) ? `?${parameter}= or ${asHeader} (${type.wanted})` : asHeader
+}
+
+function namesOf(schema: object): RouteNames {
+  const { headers, querystring, body = {} } = schema as Record<string, BodySchema | undefined>
+  const bodies = body.content === undefined ? [body] : Object.values(body.content).map((one) => one.schema)
+  return {
+    headers: Object.keys(headers?.properties ?? {}),
+    parameters: Object.keys(querystring?.properties ?? {}),
+    fields: bodies.flatMap(fieldsOf),
+  }
+}
+
+/** The names at every depth, such as those of a batch's operations. */
+function fieldsOf({ properties = {}, items, anyOf = [] }: RequestSchema): string[] {
+  const nested = [...Object.values(properties), ...anyOf, ...(items === undefined ? [] : [items])]
+  return [...Object.keys(properties), ...nested.flatMap(fieldsOf)]
+}
