@@ -267,11 +267,20 @@ export function writeFailure(
 ): Failure {
   const { verdict, notAsked } = result
   const tally = result.tally()
+  const replicas = tally.replicas.map((entry) => {
+    const answer = entry.state === 'refused' ? `refused:${entry.reason}` : entry.state
+    return { node: entry.replica, answer: notAsked.includes(entry.replica) ? 'not-asked' : answer }
+  })
   if (verdict.state === 'failed' && isOutOfSpaceFailure(tally, verdict.reasons))
-    return { type: 'storage-full', outcome: verdict.outcome, ...diagnostics }
+    return { type: 'storage-full', replicas, outcome: verdict.outcome, ...diagnostics }
   if (verdict.state === 'failed' && verdict.outcome === 'not-applied') {
     switch (verdict.reason) {
       case 'too-many-siblings':
+        return {
+          type: verdict.reason,
+          ...(plan.settings.conflict !== 'siblings' && { mergesItself: true }),
+          ...diagnostics,
+        }
       case 'idempotency-mismatch':
       case 'clock-ahead':
       case 'lease-lost':
@@ -284,10 +293,7 @@ export function writeFailure(
     operation: 'write',
     required: plan.w,
     acknowledged: verdict.counts.acknowledged,
-    replicas: tally.replicas.map((entry) => {
-      const answer = entry.state === 'refused' ? `refused:${entry.reason}` : entry.state
-      return { node: entry.replica, answer: notAsked.includes(entry.replica) ? 'not-asked' : answer }
-    }),
+    replicas,
     outcome: verdict.state === 'failed' ? verdict.outcome : 'unknown',
     ...diagnostics,
   }

@@ -10,6 +10,7 @@ import type { Lease } from '../../core/causality/lease-token.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
+import type { ReplicaCondition } from '../../core/quorum/replica-condition.ts'
 import type { ExportLine, PageHead } from '../../support/export-record.ts'
 import type { EndCause } from '../../support/protocol/snapshot-messages.ts'
 
@@ -330,11 +331,11 @@ type FailureCause =
   | QuorumNotMet
   | { readonly type: 'context-not-reached' }
   | { readonly type: 'precondition-failed'; readonly etag: string | null }
-  | { readonly type: 'too-many-siblings' }
+  /** `mergesItself`: the key is a counter, set or map, whose next write merges its versions. */
+  | { readonly type: 'too-many-siblings'; readonly mergesItself?: true }
   | { readonly type: 'idempotency-mismatch' }
   | { readonly type: 'context-too-large' }
-  /** The outcome is `unknown` if some replica may have stored the write while the others are full. */
-  | { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' }
+  | StorageFull
   | { readonly type: 'clock-ahead' }
   /** No primary replica has an intact copy of the value. With `isAbsent`, it is not known whether there was one. */
   | { readonly type: 'value-lost'; readonly isAbsent?: true }
@@ -362,16 +363,49 @@ type FailureCause =
   | UpgradeRequired
   | WrongBucketMode
 
-interface QuorumNotMet {
+export interface ReplicaAnswer {
+  readonly node: string
+  readonly answer: string
+}
+
+/** The engines leave out the diagnosis, which is added on the way to the caller (`diagnosis.ts`). */
+interface Diagnosed {
+  readonly replicas: readonly ReplicaAnswer[]
+  readonly diagnosis?: Diagnosis | undefined
+}
+
+export interface QuorumNotMet extends Diagnosed {
   readonly type: 'quorum-not-met'
   readonly operation: 'read' | 'write'
   readonly required: number
   readonly acknowledged: number
-  readonly replicas: readonly { readonly node: string; readonly answer: string }[]
   /** `unknown` if some replica may have stored the write. Always `not-applied` for reads. */
   readonly outcome: 'unknown' | 'not-applied'
   /** Set if the time ran out while transactions held a key. */
   readonly isLocked?: true
+}
+
+export interface StorageFull extends Diagnosed {
+  readonly type: 'storage-full'
+  /** `unknown` if some replica may have stored the write while the others are full. */
+  readonly outcome: 'unknown' | 'not-applied'
+}
+
+/** Why a write reads its key first. */
+export type ReadPurpose = 'overwrite' | 'delete' | 'condition' | 'retry' | 'change'
+
+/** Why a request has missed its quorum, and what would work now. */
+export interface Diagnosis {
+  readonly step: 'read' | 'write'
+  /** Set if the step is the read before a write. */
+  readonly readsFor: ReadPurpose | null
+  readonly required: number
+  readonly primaries: readonly { readonly node: string; readonly condition: ReplicaCondition }[]
+  /** How many replicas could count towards the step now, fallbacks included. */
+  readonly usable: number
+  readonly hasTimedOut: boolean
+  /** The highest R and W with which the request would succeed. `fixed` if it cannot choose, `none` if none would do. */
+  readonly lower: { readonly r?: number; readonly w?: number } | 'fixed' | 'none'
 }
 
 /** The bucket's mode is not the operation's `expectConflict`. Nothing was applied. */
@@ -556,14 +590,17 @@ export type ListOutcome =
   | { readonly type: 'bad-cursor' }
   | { readonly type: 'not-ordered' }
   | { readonly type: 'bad-quorum'; readonly detail: string }
-  | {
-      readonly type: 'quorum-not-met'
-      readonly partition: number
-      readonly required: number
-      readonly acknowledged: number
-      readonly cursor: string
-    }
+  | ListingShortfall
   | { readonly type: 'not-serving'; readonly detail: string }
+
+/** `replicas` has the members whose last answer, for any partition, was of no use. */
+export interface ListingShortfall extends Diagnosed {
+  readonly type: 'quorum-not-met'
+  readonly partition: number
+  readonly required: number
+  readonly acknowledged: number
+  readonly cursor: string
+}
 
 /** The R and W with which to delete the keys of a page (`listing/deletion-quorums.ts`). */
 export interface DeletionQuorums {

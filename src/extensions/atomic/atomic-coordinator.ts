@@ -232,7 +232,7 @@ export class AtomicCoordinator {
     const { verdict, mayApply, granted, answers } = reply
     const outcome = mayApply ? 'unknown' : 'not-applied'
     if (verdict === 'mismatch') return { type: 'idempotency-mismatch', ...diagnostics }
-    if (verdict === 'storage-full') return { type: 'storage-full', outcome, ...diagnostics }
+    if (verdict === 'storage-full') return { type: 'storage-full', replicas: answers, outcome, ...diagnostics }
     if (verdict === 'too-old') {
       if (options.hedgeGeneration !== undefined && !mayApply) return { type: 'hedge-refused', ...diagnostics }
       const isHeldUp = ageMs === 0 && !mayApply && heldSince(this.#deps.pauses, options) !== null

@@ -70,10 +70,11 @@ export class Increments {
       retriesUntil: (failure) => (failure?.type === 'storage-full' ? -Infinity : startedAt + reachGraceMs),
     })
     if (reply !== null) return mayApply && 'outcome' in reply ? { ...reply, outcome: 'unknown' } : reply
-    const asked = plan.primaries.map((node) => ({
-      node,
-      answer: labelOf(failures.get(node) ?? { type: 'unreachable' }),
-    }))
+    const asked = plan.primaries.map((node) => {
+      const failure = failures.get(node)
+      if (failure !== undefined) return { node, answer: labelOf(failure) }
+      return { node, answer: replicas.reachable(node) ? 'not-asked' : 'unreachable' }
+    })
     return unanswered(plan, asked, mayApply)
   }
 
@@ -191,7 +192,7 @@ function replyOf(outcome: IncrementOutcome): IncrementReply {
     etag: 'etag' in outcome ? outcome.etag : null,
     expiresAtMs: isDone ? outcome.expiresAtMs : null,
     counts: { required, replied, hinted, durable, guarantee },
-    replicas: outcome.type === 'quorum-not-met' ? outcome.replicas : [],
+    replicas: 'replicas' in outcome ? outcome.replicas : [],
     explain: outcome.explain ?? null,
   }
 }
@@ -202,7 +203,7 @@ function outcomeOf(reply: IncrementReply, { n, self, ring }: KeyPlan): Increment
   const outcome = reply.mayApply ? 'unknown' : 'not-applied'
   if (type === 'incremented') return { type, value, etag, expiresAtMs, ...reported }
   if (type === 'precondition-failed') return { type, etag, ...reported }
-  if (type === 'storage-full') return { type, outcome, ...reported }
+  if (type === 'storage-full') return { type, replicas, outcome, ...reported }
   if (type !== 'quorum-not-met') return { type, ...reported }
   const { required, replied: acknowledged } = counts
   return { type, operation: 'write', required, acknowledged, replicas, outcome, ...reported }

@@ -249,7 +249,8 @@ export class KeyWriter<State> {
       return true
     }
     if (!this.#deps.isFull()) return false
-    endAll(jobs, { type: 'storage-full', outcome: 'not-applied', ...emptyResult(plan, plan.w) })
+    const replicas = [{ node: plan.self, answer: 'refused:storage-full' }]
+    endAll(jobs, { type: 'storage-full', replicas, outcome: 'not-applied', ...emptyResult(plan, plan.w) })
     return true
   }
 

@@ -10,6 +10,7 @@ import { CHANGES_BODY_BYTES_MAX, SNAPSHOT_BODY_BYTES_MAX } from './limits.ts'
 import { MemberPorts } from './routes/member-ports.ts'
 import { builtFiles } from './pages/built-files.ts'
 import { pageRoutes } from './pages/routes.ts'
+import { welcomeRoute } from './pages/welcome.ts'
 import type { Problem } from './errors/problems.ts'
 import { batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
@@ -115,6 +116,7 @@ function generalRoutes(
   memberRoutes(scope, node)
   const redis = { databases: [], cache: false, ...options.redis, valueBytesMax: limits.valueBytesMax }
   processRoutes(scope, node, access, metrics, document, redis)
+  welcomeRoute(scope, { tls: (options.ownCertificate?.() ?? null) !== null, tokens: access.isEnabled })
   pageRoutes(scope, options.pages ?? builtFiles(), logger)
 }
 

@@ -37,8 +37,8 @@ export interface FinalizingDeps {
   readonly onInFlight: (change: number) => void
   /** Called when an attempt to change a key has ended, before its caller learns of it. */
   readonly onWriteEnded: (call: WriteCall, at: number) => void
-  /** Returns the outcome that the caller gets (`absent-keys.ts`). */
-  readonly review: (call: Call, at: number, outcome: Outcome) => Outcome
+  /** Returns the outcome that the caller gets (`absent-keys.ts`, `diagnosis.ts`). `deadlineAt` is in monotonic time. */
+  readonly review: (call: Call, at: number, outcome: Outcome, deadlineAt: number) => Outcome
 }
 
 interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'>, RetryOptions {
@@ -126,7 +126,8 @@ class BoundCall implements Call {
     const isRetried = isUnanswered(outcome) && this.#mayRetry(outcome) && this.#pauseMs < this.#leftMs
     if (isRetried) return this.#retryLater(outcome, at)
     deps.onInFlight(-1)
-    this.#call.resolve(fromGeneration(deps.review(this, at, outcome), this.#generation), at)
+    const deadlineAt = this.#arrival.arrivedAt + this.#call.options.timeoutMs
+    this.#call.resolve(fromGeneration(deps.review(this, at, outcome, deadlineAt), this.#generation), at)
   }
 
   reject(error: unknown, at: number = 0): void {

@@ -7,6 +7,7 @@ import { Leases } from '../../extensions/cache/leases.ts'
 import { hidesKeys } from '../../dynamo/cluster/disks/loss-table.ts'
 import { ActorNames } from '../../dynamo/cluster/members/actor-names.ts'
 import { type Coordinator, coordinatorOf } from '../../dynamo/coordinator/calls.ts'
+import { diagnose } from '../../dynamo/coordinator/diagnosis.ts'
 import { DotAllocator } from '../../dynamo/coordinator/write/dot-allocator.ts'
 import { SharedFanOuts } from '../../dynamo/coordinator/replicas/fan-out.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
@@ -222,7 +223,10 @@ export function buildDataPlane(
       lifecycle.inFlight += change
     },
     onWriteEnded: (call, at) => hotKeys.writeEnded(call, at),
-    review: (call, at, outcome) => reportPossibleLoss(absentKeys, call, at, outcome),
+    review: (call, at, outcome, deadlineAt) =>
+      outcome.type === 'quorum-not-met' || outcome.type === 'storage-full'
+        ? { ...outcome, diagnosis: diagnose(deps, call, at, outcome, deadlineAt - monotonic()) }
+        : reportPossibleLoss(absentKeys, call, at, outcome),
   }
   const snapshots = buildSnapshotPlane(options, lifecycle, below, replicas)
   const listPage: Operations['list'] = (asked) =>

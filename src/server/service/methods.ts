@@ -127,7 +127,6 @@ export interface MethodRules<M extends Method> {
 type ExpiryFields = Pick<PutRequest, 'ttlMs' | 'expiresAtMs'>
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
-const BAD_CONTEXT = rejected('bad-context', 'the context is altered, or belongs to another key or cluster')
 const BAD_AMOUNT = rejected('bad-option', 'the amount of an increment must be a signed 64-bit integer')
 const BAD_LEASE_TOKEN = rejected(
   'bad-lease-token',
@@ -488,9 +487,19 @@ function prepareContext(
   if (token === undefined) return null
   const narrowed = readNarrowed(token)
   const context = openContext(narrowed?.token ?? token, bucket, key, deps.node.sealer)
-  if (context === null) return BAD_CONTEXT
+  if (context === null) return rejected('bad-context', whyBadContext(token))
   options.context = narrowed === null ? context : { ...context, spares: narrowed.spares }
   return null
+}
+
+/** What programs send for a variable that holds nothing. */
+const NOTHING = /^(?:|""|null|undefined|None|nil)$/
+
+function whyBadContext(token: string): string {
+  if (NOTHING.test(token))
+    return `Quorate-Context is empty${token && ` (${token})`}; a new key needs none, so leave it out if the read returned none`
+  if (token.includes('\r')) return 'Quorate-Context has a carriage return; remove the line ending from it'
+  return 'Quorate-Context is altered, or belongs to another key or cluster; send the one from a response for this key unchanged (`latest` works on PUT and DELETE only)'
 }
 
 /** Null if there is no context, or if its token would exceed 4 KiB. */

@@ -8,6 +8,8 @@ export interface QuorumCounts {
   readonly isLocked?: boolean
 }
 
+export const LOCKED = 'another transaction held a key for too long, or lacks a quorum to finish'
+
 export interface Shortfall {
   /** The number of answers to report. */
   readonly counted: number
@@ -20,7 +22,7 @@ export interface Shortfall {
  * during a membership change both the old and the new primary replicas need a quorum.
  */
 export function shortfallOf({ required, acknowledged, isLocked }: QuorumCounts): Shortfall {
-  if (isLocked) return { counted: 0, cause: 'another transaction held a key for too long, or lacks a quorum to finish' }
+  if (isLocked) return { counted: 0, cause: LOCKED }
   if (acknowledged < required) return { counted: acknowledged, cause: null }
   return {
     counted: Math.max(0, required - 1),

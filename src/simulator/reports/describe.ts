@@ -57,13 +57,15 @@ export function describeOutcome(
       return `${outcome.keys.join(' ')}${outcome.more ? ' …' : ''}`
     case 'quorum-not-met': {
       const { required, acknowledged, type } = outcome
-      if (!('replicas' in outcome)) return `${type}: ${acknowledged} of ${required}`
+      if ('partition' in outcome) return `${type}: ${acknowledged} of ${required}`
       const answers = outcome.replicas.map(({ node, answer }) => `${node} ${answer}`).join(', ')
       return `${type}: ${acknowledged} of ${required}, ${outcome.outcome}; ${answers}`
     }
     default:
       // Other failures contain no values or contexts.
-      return JSON.stringify(outcome, (name, value: unknown) => (name === 'explain' ? undefined : value))
+      return JSON.stringify(outcome, (name, value: unknown) =>
+        name === 'explain' || name === 'diagnosis' ? undefined : value,
+      )
   }
 }
 

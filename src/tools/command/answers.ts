@@ -85,6 +85,8 @@ function describe(answer: Answer, problem: JsonObject, code: string): string {
   }
   if (code === 'unauthenticated')
     lines.push('  the command line takes the token from --token or QUORATE_TOKEN, or else QUORATE_TOKEN_FILE')
+  if (detail !== null && /\bQuorate-[RW]:/.test(detail))
+    lines.push('  on the command line, Quorate-R is -r and Quorate-W is -w')
   if (code === 'tls-required') lines.push(`  use --url ${answer.origin.replace('http:', 'https:')}`)
   const outcome = textAt(problem, 'outcome')
   if (outcome === 'unknown' && code !== 'members-unreachable')

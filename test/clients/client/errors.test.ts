@@ -63,6 +63,12 @@ test.for([true, false])('a refusal names calls and options instead of HTTP, with
   }
 })
 
+test('the advice on a missed quorum names the options r and w', () => {
+  const diagnosis = { step: 'read', readsFor: 'delete', required: 2, primaries: [], usable: 1, lower: { r: 1, w: 1 } }
+  const problem = problemOfFailure({ type: 'quorum-not-met', outcome: 'not-applied', diagnosis } as never, {})
+  expect(inClientTerms(failureOf(503, problem))).toContain('It would work now with r: 1 and w: 1, but')
+})
+
 test('so do the refusals that need a fault, while the problem keeps the words of the node', () => {
   const problems = [
     problemOfBucketDeletion({ type: 'members-unreachable', members: ['node-1'] }, 'clearing'),

@@ -111,7 +111,7 @@ describe('results', () => {
   test('siblings are listed as in a 300, or resolved to the newest', async () => {
     const ops = [put('k'), put('k', { text: null, base64: '/wA=' }), get('k'), get('k', { resolve: 'newest' })]
     const [, second, listed, resolved] = await batch(ops)
-    const single = (await app.inject('/v1/kv/b/k')).json<Fields>()
+    const { detail: _, ...single } = (await app.inject('/v1/kv/b/k')).json<Fields>()
     expect(second).toMatchObject({ status: 204, siblingCount: 2 })
     expect(second).not.toHaveProperty('etag')
     expect(listed).toMatchObject({ status: 300, ...single })

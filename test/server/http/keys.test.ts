@@ -247,6 +247,7 @@ describe('GET', () => {
     expect(answer.headers['quorate-siblings']).toBe('2')
     expect(answer.body.endsWith('}\n')).toBe(true)
     expect(answer.json()).toEqual({
+      detail: expect.stringContaining('2 values') as string,
       context: header(answer, 'quorate-context'),
       siblings: [
         {
@@ -479,25 +480,6 @@ describe('failures', () => {
       outcome: 'unknown',
       replicas: [{ node: 'node-1', answer: 'unreachable' }],
     })
-  })
-  test('the detail blames a timeout only if a replica was still awaited or had failed', async () => {
-    const lost = unmet('unknown')
-    if (lost.type !== 'quorum-not-met') throw new Error('the failure must be quorum-not-met')
-    for (const [others, words] of [
-      [['unreachable', 'complete'], '1 of 2 required answers were received; no other replica is reachable'],
-      [['unreachable', 'refused:not-serving'], '1 of 2 required answers were received; no other replica is reachable'],
-      [['in-flight', 'complete'], '1 of 2 required answers came in time'],
-      [['failed', 'unreachable'], '1 of 2 required answers came in time'],
-    ] as const) {
-      const replicas = others.map((answer, i) => ({ node: `node-${i}`, answer }))
-      vi.spyOn(node.coordinator, 'get').mockResolvedValue({
-        ...lost,
-        operation: 'read',
-        outcome: 'not-applied',
-        replicas,
-      })
-      expect(problem(await get())['detail']).toBe(words)
-    }
   })
   test('a node that is not ready returns 503 with Retry-After, without calling the coordinator', async () => {
     await node.lifecycle.stop()

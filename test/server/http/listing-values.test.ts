@@ -30,7 +30,7 @@ test('an item has the context and the siblings that a GET returns', async () => 
   await put('k', 'a', { 'content-type': 'x/y', 'content-encoding': 'br', 'quorate-meta-a': 'b', 'quorate-ttl': '1h' })
   await put('k', 'b')
   const single = await app.inject('/v1/kv/b/k')
-  const items = [{ key: 'k', etag: single.headers.etag, ...single.json<object>() }]
+  const items = [{ key: 'k', etag: single.headers.etag, ...single.json<object>(), detail: undefined }]
   expect((await list()).json()).toEqual({ keys: ['k'], cursor: null, more: false, items })
   expect(node.asked[0]).toMatchObject({ key: 'k', sloppy: false })
   expect((await app.inject('/v1/kv/b?values=0')).json()).not.toHaveProperty('items')

@@ -29,7 +29,7 @@ async function filesOf(page: string): Promise<string[]> {
   return [...body.matchAll(/(?:src|href)="(\w+\/[^"]+)"/g)].map(([, file]) => `/${file}`)
 }
 
-test('a browser is sent from / to the console, and every other client gets the 404 of an unknown route', async () => {
+test('a browser is sent from / to the console, and every other client gets a few lines of text', async () => {
   for (const url of ['/', '/?from=link']) {
     const { statusCode, headers } = await app.inject({ url, headers: BROWSER })
     expect([statusCode, headers.location]).toEqual([302, 'console'])
@@ -40,7 +40,7 @@ test('a browser is sent from / to the console, and every other client gets the 4
     { accept: 'application/json, text/html' },
     { accept: 'text/html, */*', 'user-agent': 'Java/17' },
   ])
-    expect((await app.inject({ url: '/', headers })).json()).toMatchObject({ code: 'unknown-route' })
+    expect((await app.inject({ url: '/', headers })).body).toMatch(/^Quorate, /)
   expect((await app.inject('/console/')).headers.location).toBe('../console')
 })
 

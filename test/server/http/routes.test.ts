@@ -85,6 +85,7 @@ test('listing refuses invalid parameters', async () => {
     partition: 7,
     required: 2,
     acknowledged: 1,
+    replicas: [],
     cursor: 'c',
   })
   expect((await ask('GET', '/v1/kv/b')).body).toMatchObject({
@@ -393,7 +394,7 @@ test('metrics are compressed only for a scraper that accepts gzip', async () => 
 })
 
 test('unknown routes are 404, known ones without the method 405 with Allow', async () => {
-  for (const url of ['/', '/v1', '/v1/kv', '/v1/kv/b/k/x', '/consoles']) {
+  for (const url of ['/v1', '/v1/kv', '/v1/kv/b/k/x', '/consoles']) {
     for (const method of ['GET', 'POST', 'PUT'] as const) {
       const answer = await ask(method, url, method === 'GET' ? undefined : 'x', { 'content-type': 'bad' })
       expect([answer.status, answer.body['code'], answer.type], `${method} ${url}`).toEqual([

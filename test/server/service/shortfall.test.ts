@@ -15,7 +15,7 @@ test.each([2, 3])('an error does not say that %i of 2 required replicas answered
   const failure = failureOf(acknowledged, 'answered', 'answered', 'not-asked')
   expect(errorOf(failure).message).toMatch(/^TRYAGAIN no quorum: the replicas did not agree in time/)
   expect(problemOfFailure(failure, {})).toMatchObject({
-    detail: expect.stringMatching(/^the replicas did not agree in time.*; nothing was written$/) as string,
+    detail: expect.stringMatching(/they did not agree.*; nothing was written/) as string,
     fields: { required: 2, acknowledged: 1 },
   })
 })
@@ -26,5 +26,5 @@ test('an error counts the answers if too few came', () => {
 
 test('an error does not call a replica that refused unreachable', () => {
   const { detail } = problemOfFailure(failureOf(1, 'stored', 'refused:higher-ballot', 'refused:higher-ballot'), {})
-  expect(detail).toContain('the other replicas refused')
+  expect(detail).toContain('3 are reachable')
 })

@@ -140,6 +140,12 @@ describe('get --value', () => {
 })
 
 describe('put', () => {
+  it('warns if a forgotten argument makes it store an empty value', async () => {
+    reply = () => ({ status: 201, headers: { 'quorate-receipt': RECEIPT } })
+    expect((await cli('put', 'foo', 'bar')).stderr).toMatch(/key "bar" in bucket "foo" gets an empty value/)
+    for (const value of ['', '-']) expect((await cli('put', 'foo', 'bar', value)).stderr).not.toContain('empty')
+  })
+
   it('sends an argument as text, with every flag as its header', async () => {
     reply = () => ({ status: 201, headers: { 'quorate-context': 'New', 'quorate-receipt': RECEIPT } })
     const flags = [

@@ -99,6 +99,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
     wantsLines: options.lines !== undefined && canSendLines(deps, view, inForce),
     halfTimeAt: deps.clock.monotonic() + options.timeoutMs / 2,
     slow: new Set(),
+    faults: new Map(),
   }
   const listing = new Listing(deps, plan, options, after)
   // Until the bucket's settings are finalized, the placement of its keys is unknown.
@@ -108,7 +109,8 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   if (stop.type === 'no-quorum' && listing.keys.length + listing.counted === 0) {
     const partition = partitionAt(stop.at, partitions)
     const cursor = cursors.encode(listing.position)
-    return { type: 'quorum-not-met', partition, required, acknowledged: stop.acknowledged, cursor }
+    const replicas = [...plan.faults].map(([node, answer]) => ({ node, answer }))
+    return { type: 'quorum-not-met', partition, required, acknowledged: stop.acknowledged, replicas, cursor }
   }
   const page = pageOf(listing, stop, options, cursors)
   if (options.lines !== undefined) {

@@ -23,6 +23,7 @@ import {
 } from '../../../support/protocol/listing-messages.ts'
 import { overlapOfWrites } from './deletion-quorums.ts'
 import { QuorumRound } from '../replicas/fan-out.ts'
+import { labelOf } from '../replicas/forwarding.ts'
 import { failWith, isStale, type RequestFailure } from '../replicas/replica-answers.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import { type Candidate, Candidates } from './candidates.ts'
@@ -49,6 +50,8 @@ export interface ScanPlan {
   readonly halfTimeAt: number
   /** The members that missed a hedge delay. Later rounds ask them last. */
   readonly slow: Set<string>
+  /** The members whose answers were of no use, with the reason, in case the listing fails. */
+  readonly faults: Map<string, string>
 }
 
 /** What one round reads. */
@@ -227,7 +230,8 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
     const isUsable = answer.type === 'scan' && isValidReply(answer, ask.request, partitions, this.#compare)
     const reply = isUsable ? answer : null
     this.#countAnswer(ask, reply)
-    if (reply === null) return
+    if (reply === null) return void this.#plan.faults.set(member, answer.type === 'scan' ? 'failed' : labelOf(answer))
+    if (reply.bootstrapping.length > 0) this.#plan.faults.set(member, 'filling')
     this.#found.merge(reply.keys, (key) => this.#tallies[partitionAt(key, partitions) - this.#firstPartition])
     this.#mergeCounts(reply)
     if (reply.end) this.#stopAt(reply.end)
@@ -274,6 +278,7 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
 
   protected expire(): void {
     this.#isExpired = true
+    for (const member of this.#openAsks.values()) this.#plan.faults.set(member, 'in-flight')
   }
 
   protected evaluate(): void {

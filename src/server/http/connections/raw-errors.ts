@@ -28,6 +28,12 @@ function problemOfParserError(error: Error, limits: HttpLimits): Problem {
     case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
       return { code: 'value-too-large', detail: 'the chunk extensions are too long; send the chunks without them' }
     default: {
+      const header = headerWithCarriageReturn(error)
+      if (header !== null)
+        return {
+          code: 'bad-request',
+          detail: `the header ${header} has a carriage return in its value, as one that is cut from the output of curl does; remove it, for example with tr -d '[:cntrl:]'`,
+        }
       const advice =
         code === 'HPE_INVALID_URL' || code === 'HPE_INVALID_CONSTANT'
           ? '; percent-encode spaces and characters outside ASCII in the URL'
@@ -35,6 +41,15 @@ function problemOfParserError(error: Error, limits: HttpLimits): Problem {
       return { code: 'bad-request', detail: `the request is not well-formed HTTP/1.1 (${error.message})${advice}` }
     }
   }
+}
+
+/** The name of the header in which the parser has stopped at a carriage return that ends no line, or null. */
+function headerWithCarriageReturn(error: Error): string | null {
+  const { rawPacket, bytesParsed } = error as { readonly rawPacket?: Buffer; readonly bytesParsed?: number }
+  if (rawPacket === undefined || bytesParsed === undefined) return null
+  const lineStart = rawPacket.lastIndexOf('\n', bytesParsed - 1) + 1
+  const line = rawPacket.toString('latin1', lineStart, bytesParsed + 2)
+  return /^([\w-]{1,80}):[^\r]*\r[^\n]/.exec(line)?.[1] ?? null
 }
 
 /**

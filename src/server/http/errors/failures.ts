@@ -7,10 +7,11 @@ import { type ErrorCode, QuorateError } from '../../../errors.ts'
 import { OVERLOADED } from '../../service/admission.ts'
 import type { ChangesFailure, FirstWriteRefusal, LeaseResult, Rejected, RejectReason } from '../../service/requests.ts'
 import { shortfallOf } from '../../service/shortfall.ts'
+import { whyListingFailed, whyQuorumNotMet, whyStorageFull, withFixedQuorum } from './missed-quorums.ts'
 import { whyPreconditionFailed } from './preconditions.ts'
 import { type Problem, type ProblemCode, Refusal, refusalOf } from './problems.ts'
 import { problemOfSnapshot } from './snapshot-failures.ts'
-import { bucketCommand, quoted } from './wording.ts'
+import { bucketCommand, quoted, WAYS_OUT_OF_SIBLINGS } from './wording.ts'
 import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../../core/data-types/collection.ts'
 
 const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
@@ -56,11 +57,7 @@ export function refusalOfRejected({ reason, detail, invalid, nowMs, firstWrite }
   if (reason === 'deadline-passed') return new Refusal(code, detail, { fields: { outcome: 'not-applied', nowMs } })
   if (reason === 'too-many-watchers') return new Refusal(code, detail, { headers: RETRY })
   if (reason === 'metadata-too-large') return new Refusal(code, `Quorate-Meta-*: ${detail}`)
-  if (reason !== 'bad-context') return new Refusal(code, detail)
-  return new Refusal(
-    code,
-    'Quorate-Context is altered, or belongs to another key or cluster; send the one from a response for this key unchanged (`latest` works on PUT and DELETE only)',
-  )
+  return new Refusal(code, detail)
 }
 
 function problemOfFirstWrite({ bucket, suitable, outcome }: FirstWriteRefusal): Problem {
@@ -95,9 +92,8 @@ export function throwIfRejected(rejected: Rejected | null): void {
 
 /** The failures whose problem has the same name and always the same detail. */
 const DETAILS = {
-  'context-not-reached': 'the reachable replicas have not seen all writes that Quorate-Context covers',
-  'too-many-siblings':
-    'this write would exceed the limit on siblings of one key; read the key, merge its siblings and write with their context',
+  'context-not-reached':
+    'the reachable replicas have not seen all writes that Quorate-Context covers; repeat the request when the others are back. A read without it gets what these replicas have',
   'idempotency-mismatch': 'this Idempotency-Key was already used with another body; use a new one for a new write',
   'context-too-large': 'the context that would result does not fit in 4 KiB; nothing was written',
   'not-an-integer':
@@ -115,22 +111,10 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       return { code: 'bad-quorum', detail: failure.detail }
     case 'quorum-not-met': {
       const { operation, required, replicas, outcome } = failure
-      const { counted: acknowledged, cause } = shortfallOf(failure)
-      const wanted = operation === 'read' ? 'answers' : 'acknowledgements'
-      const inReach = replicas.filter(({ answer }) => answer === 'not-asked').length
-      // If no replica was left to ask, the operation failed at once and did not time out.
-      const isLate = replicas.some(({ answer }) => answer === 'in-flight' || answer === 'failed')
-      const isRefused = replicas.some(({ answer }) => answer.startsWith('refused:') && answer !== 'refused:not-serving')
-      const others = isRefused ? 'the other replicas refused or are unreachable' : 'no other replica is reachable'
-      const came = isLate || inReach >= required ? 'came in time' : `were received; ${others}`
-      const fate =
-        operation === 'read' ? '' : outcome === 'unknown' ? '; the write may surface later' : '; nothing was written'
+      const { counted: acknowledged } = shortfallOf(failure)
       return {
         code: 'quorum-not-met',
-        detail:
-          inReach > 0 && inReach < required && failure.acknowledged === 0 && outcome === 'not-applied'
-            ? `${required} ${wanted} are required, but only ${inReach} of ${replicas.length} replicas ${inReach === 1 ? 'is' : 'are'} reachable; nothing was sent`
-            : `${cause ?? `${acknowledged} of ${required} required ${wanted} ${came}`}${fate}`,
+        detail: whyQuorumNotMet(failure),
         fields: { operation, required, acknowledged, replicas, outcome },
         ...(outcome === 'not-applied' && { headers: RETRY }),
       }
@@ -141,15 +125,15 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
         detail: whyPreconditionFailed(headers, 'key', failure.etag, true),
         ...(failure.etag !== null && { headers: { etag: `"${failure.etag}"` } }),
       }
-    case 'storage-full': {
-      const { outcome } = failure
-      const fate = outcome === 'unknown' ? '; the write may surface later' : ''
+    case 'storage-full':
+      return { code: 'storage-full', detail: whyStorageFull(failure), fields: { outcome: failure.outcome } }
+    case 'too-many-siblings':
       return {
-        code: 'storage-full',
-        detail: `too few replicas have capacity for this write; reads and deletes still work${fate}`,
-        fields: { outcome },
+        code: 'too-many-siblings',
+        detail: failure.mergesItself
+          ? 'too many concurrent writes of this key have not been merged yet; nothing was written. Repeat the request'
+          : `the key has too many values, or siblings, because they were written without seeing each other; nothing was written. ${WAYS_OUT_OF_SIBLINGS}`,
       }
-    }
     case 'touch-unsupported':
       return {
         code: 'touch-unsupported',
@@ -264,7 +248,11 @@ function upgradeRequired({ feature, members }: UpgradeRequired): Problem {
   }
 }
 
-export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 'page' }>, bucket: string): Problem {
+export function problemOfListing(
+  outcome: Exclude<ListOutcome, { readonly type: 'page' }>,
+  bucket: string,
+  maySalvage = false,
+): Problem {
   switch (outcome.type) {
     case 'not-ordered':
       return {
@@ -283,10 +271,10 @@ export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 
       return { code: 'bad-quorum', detail: outcome.detail }
     case 'quorum-not-met': {
       const { partition, required, cursor } = outcome
-      const { counted: acknowledged, cause } = shortfallOf(outcome)
+      const { counted: acknowledged } = shortfallOf(outcome)
       return {
         code: 'quorum-not-met',
-        detail: `partition ${partition}: ${cause ?? `${acknowledged} of ${required} required answers came`}`,
+        detail: whyListingFailed(outcome, maySalvage),
         fields: { operation: 'read', partition, required, acknowledged, cursor, outcome: 'not-applied' },
         headers: RETRY,
       }
@@ -324,7 +312,7 @@ export function problemOfChanges(failure: ChangesFailure, bucket: string): Probl
     case 'not-serving':
       return notReady(failure.detail)
     default: {
-      const problem = problemOfFailure(failure, {})
+      const problem = problemOfFailure(withFixedQuorum(failure), {})
       return 'key' in failure ? { ...problem, fields: { ...problem.fields, key: failure.key } } : problem
     }
   }
@@ -334,7 +322,7 @@ export function problemOfChanges(failure: ChangesFailure, bucket: string): Probl
 const AWAITED = {
   'members-unreachable': 'these members must acknowledge first',
   'no-cover':
-    'this needs a quorum for every key of the bucket, also under a lower w that it had since the members last synced, so bring back or remove the members that are unreachable or rebuilding',
+    'this change needs a quorum for every key of the bucket, and some keys have none. Bring back or remove the members that are unreachable or rebuilding',
   contended:
     'another change of this bucket has not finished. Try again, and if that fails, bring back or remove every unreachable member. These members take part in the change',
   unconfirmed: 'the bucket may have been created, so repeat the request. These members have not confirmed it',
@@ -382,7 +370,7 @@ export function problemOfBucketDeletion(
     case 'members-unreachable':
       return {
         code: 'members-unreachable',
-        detail: `${what} a bucket needs every member, and these did not answer: ${outcome.members.join(', ')}; nothing was deleted. To go ahead without them, add ?withoutAbsent=true (--without-absent on the command line)`,
+        detail: `${what} a bucket needs every member, and these did not answer: ${outcome.members.join(', ')}; nothing was deleted. If every key has a quorum without them, add ?withoutAbsent=true (--without-absent on the command line)`,
         fields: { members: outcome.members, outcome: 'not-applied' },
         headers: RETRY,
       }

@@ -29,3 +29,7 @@ export function bucketCommand(bucket: string, setting: string): string {
 export function headerTitle(name: string): string {
   return name.replace(/ttl|\b\w/g, (start) => start.toUpperCase())
 }
+
+/** Ends the answer to a read of siblings, and the refusal of too many. */
+export const WAYS_OUT_OF_SIBLINGS =
+  'PUT the merged value with the context of a GET in the header Quorate-Context, overwrite them all with Quorate-Context: latest, or keep new data in a bucket with conflict=lww, where the last write wins'

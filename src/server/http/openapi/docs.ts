@@ -42,6 +42,7 @@ export function withReceipts(docs: Record<number, ResponseDoc>): Record<number, 
 const PROBLEM_HEADERS: Readonly<Record<number, readonly AnswerHeader[]>> = {
   401: ['WWW-Authenticate'],
   405: ['Allow'],
+  412: ['ETag'],
   415: ['Accept-Encoding'],
   429: ['Retry-After'],
   503: ['Retry-After'],

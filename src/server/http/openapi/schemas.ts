@@ -293,6 +293,7 @@ export const VERSION_FIELDS = {
 export const SiblingJson = Type.Object({ ...VERSION_FIELDS, href: text() })
 
 export const SiblingsJson = Type.Object({
+  detail: optional(text('For people: why the key has several values, and how to go on.')),
   context: orNull(text(), 'A write with this context supersedes all of the siblings.'),
   siblings: listOf(SiblingJson),
 })

@@ -28,7 +28,7 @@ const YEAR_MS = 365 * 86_400_000
 const NOT_BUILT =
   'the files of the console and the API reference are missing or could not be built; in a clone, run "npm ci", or "npm run build" to see the error. The API works without them'
 
-/** Whether a browser navigates to `/`. Other clients get the 404 of an unknown route there. */
+/** Whether a browser navigates to `/`. Other clients get the text of `welcome.ts` there. */
 export function isBrowserAtRoot({ url = '', method, headers }: IncomingMessage): boolean {
   if ((url.length > 1 && url[1] !== '?') || url[0] !== '/' || (method !== 'GET' && method !== 'HEAD')) return false
   // Java's HttpURLConnection names text/html first by default.

@@ -21,6 +21,7 @@ import { isEmbeddedByAllowedPage, varyingBy } from '../requests/allowed-origins.
 import { selectRange } from '../requests/byte-range.ts'
 import { formatHttpDate, isUnchangedSince, judgeConditions } from '../requests/conditions.ts'
 import { whyMalformed, whyPreconditionFailed } from '../errors/preconditions.ts'
+import { withFixedQuorum } from '../errors/missed-quorums.ts'
 import { problemOfFailure, problemOfMiss } from '../errors/failures.ts'
 import { type HttpKeyRequest, keyPath } from '../requests/key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
@@ -96,7 +97,7 @@ export function getResponse(
 
 /** The answer of a long poll is that of a GET. */
 export function watchResponse(node: NodeApi, request: HttpKeyRequest, result: WatchResult): KeyResponse {
-  if (result.type !== 'found') return getResponse(node, request, result)
+  if (result.type !== 'found') return getResponse(node, request, withFixedQuorum(result))
   const { context, receipt } = result
   return getResponse(node, request, context === null ? { type: 'context-too-large', receipt } : { ...result, context })
 }

@@ -9,6 +9,7 @@ import { isMetadataName, isMetadataValue } from '../../service/checks.ts'
 import { keyPath } from '../requests/key-target.ts'
 import { SIBLING_LISTING_BYTES_MAX } from '../limits.ts'
 import type { ReadableDots } from './readable-clock.ts'
+import { WAYS_OUT_OF_SIBLINGS } from '../errors/wording.ts'
 
 /** Name, value, name, value, …, as `writeHead` takes them. Names are in lower case. */
 export type HeaderList = string[]
@@ -142,7 +143,7 @@ export function describeSiblings(
   })
 }
 
-/** `{"context", "siblings"}`. */
+/** `{"detail", "context", "siblings"}`. */
 export function siblingListing(
   bucket: string,
   key: string,
@@ -152,7 +153,8 @@ export function siblingListing(
 ): Buffer {
   const listed = describeSiblings(bucket, key, versions, SIBLING_LISTING_BYTES_MAX)
   const siblings = dots === undefined ? listed : withDots(listed, dots)
-  return Buffer.from(`${JSON.stringify({ context, siblings })}\n`)
+  const detail = `This key has ${versions.length} values, or siblings, because they were written without seeing each other. ${WAYS_OUT_OF_SIBLINGS}.`
+  return Buffer.from(`${JSON.stringify({ detail, context, siblings })}\n`)
 }
 
 /** Each character of a header value is one byte. Valid UTF-8 is decoded. */

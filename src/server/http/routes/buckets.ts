@@ -21,7 +21,8 @@ import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { HINT_WAIT_MS_MAX } from '../../service/limits.ts'
 import { refusalOfAccess } from '../guards/authorization.ts'
-import { whyPreconditionFailed } from '../errors/preconditions.ts'
+import { parseEntityTags } from '../entity-tags.ts'
+import { whyMalformed, whyPreconditionFailed } from '../errors/preconditions.ts'
 import { headerDocs, jsonDoc } from '../openapi/docs.ts'
 import { problemOfBucket, problemOfBucketDeletion, throwIfRejected } from '../errors/failures.ts'
 import { jsonRoutes, sendJson } from './json-routes.ts'
@@ -42,6 +43,11 @@ import { bucketCommand, quoted } from '../errors/wording.ts'
 const CONDITIONS = Type.Object({
   'if-match': optional(text('The ETag of the bucket’s settings, or `*` for any configured bucket.')),
   'if-none-match': optional(text('`*`: only if the bucket is not configured.')),
+})
+
+const READ_CONDITIONS = Type.Object({
+  'if-match': CONDITIONS.properties['if-match'],
+  'if-none-match': optional(text('ETags, or `*` for any configured bucket. A match returns 304.')),
 })
 
 /** The other names that a request may use for a setting. */
@@ -112,6 +118,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     operationId: 'getBucket',
     description: 'A bucket that was never configured uses the cluster’s defaults.',
     params: BucketPath,
+    headers: READ_CONDITIONS,
     answer: jsonDoc(
       'The current settings.',
       BucketJson,
@@ -125,7 +132,8 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         'Quorate-Fences',
       ),
     ),
-    problems: ['bad-key', 'key-too-long'],
+    notModified: { description: 'If-None-Match names the current ETag.', type: 'null', headers: headerDocs('ETag') },
+    problems: ['bad-key', 'key-too-long', 'precondition-failed'],
     handler: (request, reply) => {
       const { bucket } = request.params
       throwIfRejected(service.admit(bucket))
@@ -137,7 +145,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       if (node.knownMembersWithout('narrowedContexts').length === 0) reply.header('quorate-narrows', '?1')
       if (node.knownMembersWithout('hedgedWrites').length === 0) reply.header('quorate-hedges', '?1')
       if (node.allSupport('fencedWrites')) reply.header('quorate-fences', Math.floor(node.nextMicros() / 1000))
-      return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), state)
+      return sendIfWanted(request, reply.header('quorate-generation', node.generationOf(bucket)), state)
     },
   })
   route<BucketRoute>('GET', '/v1/buckets/:bucket/size', {
@@ -253,6 +261,25 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       'Drops the bucket’s keys and keeps its settings. Every member must be reachable, unless `withoutAbsent` is set. Contexts from before count as empty. It never undoes a concurrent deletion.',
     handler: dropKeys('clearing'),
   })
+}
+
+/** Answers a GET by its conditions (RFC 9110, section 13.2.2). For `*`, a bucket exists once it is configured. */
+function sendIfWanted(
+  { headers }: Pick<FastifyRequest, 'headers'>,
+  reply: FastifyReply,
+  state: BucketState,
+): FastifyReply {
+  const etag = entityTag(state)
+  const matches = (text: string, allowsWeak: boolean): boolean => {
+    const tags = parseEntityTags(text)
+    if (tags === null) throw new Refusal('bad-header', whyMalformed(headers))
+    return tags === '*' ? state.configured : tags.some(({ tag, weak }) => tag === etag && (allowsWeak || !weak))
+  }
+  const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = headers
+  if (ifMatch !== undefined && !matches(ifMatch, false))
+    return sendProblem(reply, preconditionFailed({ headers: { 'if-match': ifMatch } }, state))
+  if (ifNoneMatch === undefined || !matches(ifNoneMatch, true)) return sendSettings(reply, state)
+  return reply.code(304).header('cache-control', 'no-store').header('etag', `"${etag}"`).send()
 }
 
 function sendSettings(reply: FastifyReply, state: BucketState): FastifyReply {

@@ -32,6 +32,8 @@ export interface JsonRoute<Shape extends RouteGenericInterface>
   readonly ifNarrowed?: string
   /** The success response. Its status is 204 if it has no body, and otherwise 200. */
   readonly answer: ResponseDoc
+  /** The 304 of a route that takes If-None-Match. */
+  readonly notModified?: ResponseDoc
   /** Further problem codes, besides those of every route and those for a malformed query or body. */
   readonly problems?: readonly ProblemCode[]
 }
@@ -52,13 +54,14 @@ const BODY_PROBLEMS: readonly ProblemCode[] = [
 /** `tag` is the section of the API reference in which the routes appear. */
 export function jsonRoutes(app: FastifyInstance, tag: string): AddRoute {
   const add = (method: HTTPMethods, url: string, route: JsonRoute<RouteGenericInterface>): void => {
-    const { permission, permissionWithoutChange, answer, problems = [], handler, ...rest } = route
+    const { permission, permissionWithoutChange, answer, notModified, problems = [], handler, ...rest } = route
     const { preValidation, exposeHeadRoute, ifNarrowed, ...schema } = rest
     const checksQuery = schema.querystring !== undefined || schema.body !== undefined
     const implied = [...(checksQuery ? ['bad-query' as const] : []), ...(schema.body ? BODY_PROBLEMS : [])]
     if (ifNarrowed !== undefined) implied.push('bad-query', 'bad-body')
     const response = {
       [answer.type === 'null' ? 204 : 200]: answer,
+      ...(notModified && { 304: notModified }),
       ...problemDocs(...COMMON_PROBLEMS, ...new Set(implied), ...problems),
     }
     const config = { permission, ...(permissionWithoutChange && { permissionWithoutChange }) }

@@ -52,7 +52,6 @@ const writeResponses: typeof responses = (own, ...problems) =>
 /** The headers that a problem response for a key carries besides the receipt, by status. */
 const MORE: Readonly<Record<number, ResponseDoc['headers']>> = {
   404: headerDocs('Quorate-Context', 'Quorate-Clock', 'Quorate-Lease-Token', 'Quorate-Negative', 'Retry-After'),
-  412: headerDocs('ETag'),
   416: headerDocs('Accept-Ranges', 'Content-Range'),
 }
 

@@ -97,7 +97,8 @@ export function listingRoute(
         ? lowPriority.page(limit, (keys) => service.call('list', { ...listing, limit: keys }))
         : service.call('list', listing))
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
-      if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome, bucket))
+      if (outcome.type !== 'page')
+        return sendProblem(reply, problemOfListing(outcome, bucket, !withLines && !listing.salvage))
       if (outcome.exported !== undefined) {
         const body = pageOfLines(outcome, outcome.exported)
         if (!responses.openFor(reply.raw)(body.length)) throw refusalOf(NO_ROOM)

@@ -6,6 +6,7 @@ import { count, flag, optional, orNull, type Shape, text } from '../../../suppor
 import { CURSOR_CHARS_MAX, LIST_LIMIT_MAX } from '../../service/limits.ts'
 import { deletePrefixPage, type PrefixDeletionDeps, type PrefixFailure } from '../../service/prefix-deletion.ts'
 import { jsonDoc } from '../openapi/docs.ts'
+import { withFixedQuorum } from '../errors/missed-quorums.ts'
 import { problemOfFailure, problemOfListing, refusalOfRejected } from '../errors/failures.ts'
 import { callerOf } from '../connections/incoming-request.ts'
 import { refusalOfUnknownParameter } from '../guards/narrowing.ts'
@@ -142,7 +143,7 @@ function problemOf(failure: PrefixFailure, bucket: string): Problem {
     case 'not-deleted': {
       const { cause } = failure
       if (cause.type === 'rejected') return refusalOfRejected(cause)
-      if (cause.type !== 'not-strict') return problemOfFailure(cause, {})
+      if (cause.type !== 'not-strict') return problemOfFailure(withFixedQuorum(cause), {})
       const detail = 'too few up-to-date replicas have confirmed the delete of a key; repeat the request'
       return { code: 'quorum-not-met', detail, fields: { operation: 'write', outcome: 'unknown' } }
     }

@@ -5,6 +5,7 @@ import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { WatchedState, Rejected, WatchResult } from '../../service/requests.ts'
 import { EventStream, type EventStreams, eventText, wantsEvents } from '../responses/event-stream.ts'
+import { withFixedQuorum } from '../errors/missed-quorums.ts'
 import { problemOfFailure, refusalOfRejected, refusalOfWatcher, throwIfRejected } from '../errors/failures.ts'
 import { exemptFromPacing, whenGone } from '../connections/incoming-request.ts'
 import { itemJson } from '../responses/items.ts'
@@ -157,7 +158,7 @@ function streaming({ streams, request, reply, after, close, onSent }: Exchange):
   }
   return {
     onResult: (result) => {
-      if (!isState(result)) return fail(refusalOf(problemOfFailure(result, {})))
+      if (!isState(result)) return fail(refusalOf(problemOfFailure(withFixedQuorum(result), {})))
       if (stream === null) {
         stream = new EventStream(streams, reply, close)
         onSent(request, 200)

@@ -98,7 +98,13 @@ async function valueOf(
       `no value for key ${quote(key)} in bucket ${quote(bucket)}: use "quorate put <bucket> <key> <value>", --file, or standard input`,
     )
   }
-  return { bytes: await buffer(io.stdin), contentType: flags.contentType ?? BINARY }
+  const bytes = await buffer(io.stdin)
+  if (bytes.length === 0 && argument === undefined)
+    warn(
+      io,
+      `standard input is empty, so key ${quote(key)} in bucket ${quote(bucket)} gets an empty value; the usage is "quorate put <bucket> <key> <value>"`,
+    )
+  return { bytes, contentType: flags.contentType ?? BINARY }
 }
 
 function collectMeta(text: string, before: readonly MetaEntry[] = []): MetaEntry[] {

@@ -1,0 +1,21 @@
+// What the answer of a replica in a failed round says about that replica.
+
+/** A `silent` replica is connected, but has not answered. An `unsettled` one has other members or bucket settings. */
+export type ReplicaCondition = 'up' | 'unreachable' | 'silent' | 'rebuilding' | 'not-serving' | 'full' | 'unsettled'
+
+const CONDITIONS: ReadonlyMap<string, ReplicaCondition> = new Map([
+  ['unreachable', 'unreachable'],
+  ['failed', 'silent'],
+  ['filling', 'rebuilding'],
+  ['refused:storage-full', 'full'],
+  ['refused:hints-full', 'full'],
+  ['refused:not-serving', 'not-serving'],
+  ['refused:stale-members', 'unsettled'],
+  ['refused:stale-settings', 'unsettled'],
+  ['refused:not-home', 'unsettled'],
+])
+
+/** Any answer that is not listed comes from a replica that works, even one that refuses a ballot or a touch. */
+export function conditionOfAnswer(answer: string): ReplicaCondition {
+  return CONDITIONS.get(answer) ?? 'up'
+}

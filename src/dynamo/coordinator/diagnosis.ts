@@ -1,0 +1,155 @@
+// Works out why a request missed its quorum, and which lower quorum it could meet now. A round gives up as soon as it
+// cannot succeed, so its answers are incomplete. The state of this node's links fills the gaps.
+
+import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
+import { conditionOfAnswer, type ReplicaCondition } from '../../core/quorum/replica-condition.ts'
+import { partitionId } from '../../core/ring/partition.ts'
+import { type Call, isWrite, optionsAt } from './calls.ts'
+import type {
+  Diagnosis,
+  ListingShortfall,
+  ListOptions,
+  PutOptions,
+  QuorumNotMet,
+  ReadPurpose,
+  ReplicaAnswer,
+  StorageFull,
+} from './operations.ts'
+import { type KeyPlan, planFor } from './plan.ts'
+import { primaryBudgetMs } from './replicas/forwarding.ts'
+import type { Replicas } from './replicas/replicas.ts'
+
+export interface DiagnosisDeps {
+  readonly clusterView: () => ClusterView | null
+  readonly replicas: Pick<Replicas, 'reachable' | 'hedges' | 'full'>
+}
+
+type MissedQuorum = QuorumNotMet | StorageFull | ListingShortfall
+
+type ConditionOf = (member: string) => ReplicaCondition
+
+/** Undefined if the cluster has changed so that the request has no plan any more. */
+export function diagnose(
+  deps: DiagnosisDeps,
+  call: Call,
+  at: number,
+  failure: MissedQuorum,
+  leftMs: number,
+): Diagnosis | undefined {
+  const view = deps.clusterView()
+  if (view === null) return undefined
+  // A forwarded request ends a little before its caller's deadline.
+  const { timeoutMs } = call.options
+  const hasTimedOut = leftMs <= timeoutMs - primaryBudgetMs(timeoutMs)
+  const conditionOf = conditionsOf(deps, failure.replicas, hasTimedOut)
+  if ('partition' in failure) return ofListing(view, call.options as ListOptions, failure, conditionOf, hasTimedOut)
+  const plan = planFor(view, optionsAt(call, at) as PutOptions, 0)
+  return 'badQuorum' in plan ? undefined : ofKey(plan, call, failure, conditionOf, hasTimedOut)
+}
+
+function conditionsOf(
+  { replicas }: DiagnosisDeps,
+  answers: readonly ReplicaAnswer[],
+  hasTimedOut: boolean,
+): ConditionOf {
+  return (member) => {
+    if (!replicas.reachable(member)) return 'unreachable'
+    const answer = answers.find(({ node }) => node === member)?.answer ?? 'not-asked'
+    const reported = conditionOfAnswer(answer)
+    // A round that has run out of time sends nothing more, and notes that as `unreachable`.
+    if (reported !== 'up' && !(reported === 'unreachable' && hasTimedOut)) return reported
+    if (replicas.hedges.silent.has(member) || (answer === 'in-flight' && hasTimedOut)) return 'silent'
+    return replicas.full.has(member) ? 'full' : 'up'
+  }
+}
+
+function ofKey(
+  plan: KeyPlan,
+  call: Call,
+  failure: QuorumNotMet | StorageFull,
+  anyConditionOf: ConditionOf,
+  hasTimedOut: boolean,
+): Diagnosis {
+  const { method } = call
+  const isAtomic = plan.settings.conflict === 'atomic'
+  const step = failure.type === 'storage-full' ? 'write' : failure.operation
+  const requiredToWrite = isAtomic ? effectiveQuorum('quorum', plan.n) : plan.w
+  const required = failure.type === 'storage-full' ? requiredToWrite : failure.required
+  const needsRoom = isWrite(call) && method !== 'delete'
+  const conditionOf: ConditionOf = (member) => {
+    const condition = anyConditionOf(member)
+    return condition === 'full' && !needsRoom ? 'up' : condition
+  }
+  const count = (members: readonly string[], alsoUsable: ReplicaCondition = 'up'): number =>
+    members.map(conditionOf).filter((condition) => condition === 'up' || condition === alsoUsable).length
+  const describe = (members: readonly string[]): Diagnosis['primaries'] =>
+    members.map((node) => ({ node, condition: conditionOf(node) }))
+  const common = { step, required, hasTimedOut } as const
+
+  // The key that stopped a transaction need not be its first.
+  const acceptors =
+    method === 'transact' && failure.replicas.length > 1 ? failure.replicas.map(({ node }) => node) : null
+  if (isAtomic || method === 'renewLease') {
+    const members = acceptors ?? plan.writeTargets
+    return { ...common, readsFor: null, primaries: describe(members), usable: count(members), lower: 'fixed' }
+  }
+
+  // A fallback knows only the writes that it holds as hints, so no read can rely on one.
+  const readers = count(plan.primaries, 'full')
+  // A touch takes no hints, and only a primary replica can add to a counter.
+  const takesHints = plan.sloppy && method !== 'touch' && (method !== 'increment' || count(plan.primaries) > 0)
+  const standIns = takesHints ? count(plan.fallbacks) : 0
+  const layouts = plan.others === null ? [plan.primaries] : [plan.primaries, plan.others.primaries]
+  const writers = Math.min(plan.n, ...layouts.map((primaries) => count(primaries, 'rebuilding') + standIns))
+  // A forwarded increment reports the failure of its read as that of the write.
+  const reads = step === 'read' || (method === 'increment' && 'precondition' in plan.options)
+  const r = reads ? Math.min(plan.r, readers) : plan.r
+  // A touch reads as many replicas as it writes.
+  const w = isWrite(call) ? Math.min(plan.w, writers, method === 'touch' ? readers : Infinity) : plan.w
+  const isLower = (r < plan.r || w < plan.w) && r > 0 && w > 0
+  return {
+    ...common,
+    readsFor: step === 'read' && isWrite(call) ? purposeOfRead(method, plan.options as PutOptions) : null,
+    primaries: describe(step === 'read' ? plan.primaries : plan.writeTargets),
+    usable: step === 'read' ? readers : writers,
+    lower: isLower ? { ...(r < plan.r && { r }), ...(w < plan.w && { w }) } : 'none',
+  }
+}
+
+function purposeOfRead(method: Call['method'], { precondition, context, lease }: PutOptions): ReadPurpose {
+  if (precondition !== undefined || lease !== undefined) return 'condition'
+  if (method === 'put') return context === 'latest' ? 'overwrite' : 'retry'
+  return method === 'delete' ? 'delete' : 'change'
+}
+
+function ofListing(
+  { ring, settingsOf }: ClusterView,
+  { bucket, forDeletion }: ListOptions,
+  { partition, required }: ListingShortfall,
+  anyConditionOf: ConditionOf,
+  hasTimedOut: boolean,
+): Diagnosis {
+  const { settings, version } = settingsOf(bucket)
+  const conditionOf: ConditionOf = (member) => {
+    const condition =
+      version === NOT_FINALIZED && anyConditionOf(member) === 'up' ? 'unsettled' : anyConditionOf(member)
+    return condition === 'full' ? 'up' : condition
+  }
+  const readersOf = (at: number): readonly string[] => ring.quorumsOf(partitionId(at, settings.n)).readers
+  const usableIn = (at: number): number => readersOf(at).filter((member) => conditionOf(member) === 'up').length
+  // The listing must get through every partition, so the one with the fewest replicas decides.
+  let worst = partition
+  for (let at = 0; at < ring.partitions; at++) if (usableIn(at) < usableIn(worst)) worst = at
+  const r = usableIn(worst)
+  const lower = r > 0 && r < required ? { r } : 'none'
+  return {
+    step: 'read',
+    readsFor: null,
+    required,
+    primaries: readersOf(worst).map((node) => ({ node, condition: conditionOf(node) })),
+    usable: r,
+    hasTimedOut,
+    lower: settings.conflict === 'atomic' || forDeletion !== undefined ? 'fixed' : lower,
+  }
+}

@@ -1,0 +1,184 @@
+// The error of a missed quorum names the failed step and the faulty replicas, and ends with advice that works. One table
+// has each operation of each mode under each fault, through a replica of the key and through another node.
+
+import { describe, expect, test } from 'vitest'
+import type { BucketSettings } from '../../../../../src/core/membership/bucket-settings.ts'
+import type { Failure, ListingShortfall, Operations } from '../../../../../src/dynamo/coordinator/operations.ts'
+import { problemOfFailure, problemOfListing } from '../../../../../src/server/http/errors/failures.ts'
+import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
+import { BUCKET, KEY, nodeOf, Scenario } from '../scenario.ts'
+
+const TIMEOUT_MS = 4000
+const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('7') }
+
+interface Operation {
+  readonly method: keyof Operations
+  readonly options?: object
+  /** What the error must say about the read that the write needs. */
+  readonly readsTo?: RegExp
+}
+
+const GET: Operation = { method: 'get' }
+const LIST: Operation = { method: 'list', options: { prefix: '', limit: 1000, cursor: null } }
+const PUT: Operation = { method: 'put', options: { content } }
+const DELETE: Operation = { method: 'delete', readsTo: /values that it removes/ }
+const TOUCH: Operation = { method: 'touch', options: { ttlMs: 1e9 }, readsTo: /value that it changes/ }
+const INCREMENT: Operation = { method: 'increment', options: { by: 1n } }
+const IF_PRESENT = { precondition: { type: 'match', etags: '*' } }
+const PLAIN = {
+  get: GET,
+  list: LIST,
+  put: PUT,
+  'put to all': { method: 'put', options: { content, w: 'all' } },
+  overwrite: { method: 'put', options: { content, context: 'latest' }, readsTo: /values that it overwrites/ },
+  'conditional put': { method: 'put', options: { content, ...IF_PRESENT }, readsTo: /check its condition/ },
+} satisfies Record<string, Operation>
+const TRANSACTION: Operation = {
+  method: 'transact',
+  options: { keys: [KEY], ops: [{ op: 'put', key: KEY, content }], valueBytesMax: 1024 },
+}
+const REMOVE: Operation = { method: 'update', options: { remove: ['milk'] }, readsTo: /value that it changes/ }
+const ADD: Operation = { method: 'update', options: { add: ['tea'], remove: [] } }
+const SET_FIELD: Operation = { method: 'update', options: { set: [['tea', '1']], remove: [] } }
+
+/** The first operation of a mode gives the key its value. */
+const MODES: [name: string, bucket: Partial<BucketSettings>, operations: Record<string, Operation>][] = [
+  ['siblings', {}, { create: PLAIN.overwrite, ...PLAIN, delete: DELETE }],
+  ['not sloppy', { sloppy: false }, { create: PLAIN.overwrite, put: PUT, delete: DELETE }],
+  ['lww', { conflict: 'lww' }, { create: PUT, ...PLAIN, touch: TOUCH, delete: DELETE }],
+  [
+    'cache',
+    { conflict: 'lww', durability: 'memory', eviction: true, r: 1 },
+    { create: PUT, get: GET, touch: TOUCH, delete: DELETE },
+  ],
+  [
+    'atomic',
+    { conflict: 'atomic' },
+    { create: PUT, get: GET, list: LIST, increment: INCREMENT, touch: TOUCH, transaction: TRANSACTION, delete: DELETE },
+  ],
+  ['counter', { conflict: 'counter' }, { create: INCREMENT, get: GET, list: LIST, delete: DELETE }],
+  ['counter, not sloppy', { conflict: 'counter', sloppy: false }, { create: INCREMENT, get: GET }],
+  ['set', { conflict: 'set' }, { create: ADD, get: GET, remove: REMOVE, delete: DELETE }],
+  ['map', { conflict: 'map', sloppy: false }, { create: SET_FIELD, get: GET, remove: REMOVE, delete: DELETE }],
+]
+
+type Fault = 'dead' | 'frozen' | 'full' | 'rebuilding'
+
+const WORDS: Record<Fault, string> = {
+  dead: '(is|are) unreachable',
+  frozen: 'did not answer',
+  full: '(is|are) full',
+  rebuilding: '[a-z, ]*rebuilding',
+}
+
+/** The faults of the key's first two replicas, and then of the third, which is otherwise healthy. */
+const FAULTS: readonly (readonly Fault[])[] = [
+  ['dead', 'dead'],
+  ['frozen', 'frozen'],
+  ['dead', 'frozen'],
+  ['full', 'full'],
+  ['full', 'dead'],
+  ['rebuilding', 'dead'],
+  ['dead', 'dead', 'dead'],
+]
+
+async function inflict(s: Scenario, faults: ReadonlyMap<Host, Fault>): Promise<void> {
+  const having = (fault: Fault): Host[] => [...faults.keys()].filter((host) => faults.get(host) === fault)
+  if (having('full').length > 0) await s.fill(...having('full'))
+  await s.kill(...having('dead'))
+  for (const host of having('frozen')) host.process!.pause(3_600_000)
+  for (const host of having('rebuilding')) {
+    await s.kill(host)
+    host.disk.wipe()
+    await s.restartAlone(host)
+  }
+}
+
+/** Returns the error's detail, or null if the request succeeds. */
+async function ask(
+  s: Scenario,
+  through: Host,
+  { method, options }: Operation,
+  quorums: object,
+): Promise<string | null> {
+  const { time } = s.cluster
+  const began = time.now
+  const all = { bucket: BUCKET, key: KEY, timeoutMs: TIMEOUT_MS, ...options, ...quorums }
+  const outcome = await time.runToCompletion<{ type: string }>(nodeOf(through).coordinator[method](all as never))
+  if (outcome.type === 'page') {
+    const { more, cursor } = outcome as unknown as { more: boolean; cursor: string }
+    return more ? ask(s, through, { method, options: { ...options, cursor } }, quorums) : null
+  }
+  if (outcome.type !== 'quorum-not-met' && outcome.type !== 'storage-full') {
+    expect(outcome.type).toMatch(/^(found|not-found|stored|deleted|touched|incremented|updated|committed)$/)
+    return null
+  }
+  const { detail } =
+    method === 'list' ? problemOfListing(outcome as ListingShortfall, BUCKET) : problemOfFailure(outcome as Failure, {})
+  if (time.now - began < TIMEOUT_MS * 0.9) expect(detail).not.toMatch(/time/)
+  return detail
+}
+
+/** Checks that the error names the faulty replicas, and no other. */
+function expectCause(detail: string, faults: ReadonlyMap<Host, Fault>, healthy: readonly Host[]): void {
+  const named = [...faults].filter(([{ name }]) => detail.includes(name))
+  expect(named, detail).not.toEqual([])
+  for (const [{ name }, fault] of named)
+    expect(detail).toMatch(new RegExp(`${name}(,? (and )?node-\\d)* ${WORDS[fault]}`))
+  for (const { name } of healthy) expect(detail).not.toContain(name)
+}
+
+/** The quorums that the error recommends, or null. */
+function advisedQuorums(detail: string): object | null {
+  const advised = [...detail.matchAll(/Quorate-([RW]): (\d)/g)]
+  if (advised.length === 0) return detail.includes('so repeat the request') ? {} : null
+  expect(detail).toMatch(/It would work now with .*, but then [^.]*(\. A repeated write may be applied twice)?$/)
+  return Object.fromEntries(advised.map(([, name, count]) => [name!.toLowerCase(), Number(count)]))
+}
+
+/** Ends the faults of the members that the errors wait for. A rebuilding member needs the dead one. */
+async function recover(s: Scenario, faults: ReadonlyMap<Host, Fault>): Promise<void> {
+  s.cluster.limits = {}
+  for (const host of faults.keys()) {
+    if (host.node !== null) s.cluster.crash(host, 'reset', false)
+    s.cluster.start(host)
+  }
+  await s.reunite()
+  await s.untilFull(...faults.keys())
+}
+
+describe.each(MODES)('%s', (_name, bucket, operations) => {
+  const cases = FAULTS.flatMap((faults) => (['a replica', 'another node'] as const).map((via) => ({ faults, via })))
+  test.for(cases.filter(({ faults, via }) => faults.length < 3 || via !== 'a replica'))(
+    'with replicas that are $faults, through $via',
+    async ({ faults: kinds, via }) => {
+      // The links to a frozen replica stay open for all of the requests.
+      const timings = kinds.includes('frozen') ? { heartbeatMs: 500, failureTimeoutMs: 600_000 } : {}
+      const s = await Scenario.begin({ nodes: 4, partitions: 4, bucket, timings })
+      expect(await ask(s, s.r2, operations['create']!, { w: 'all' })).toBeNull()
+      if (kinds.includes('full')) await s.put(s.r2, 'x'.repeat(5000), { bucket: 'ballast', w: 'all' })
+      const faults = new Map(kinds.map((kind, at) => [[s.r0, s.r1, s.r2][at]!, kind]))
+      await inflict(s, faults)
+      const through = via === 'a replica' ? s.r2 : s.f
+      const healthy = s.cluster.hosts.filter((host) => !faults.has(host))
+      const waiting: Operation[] = []
+      for (const operation of Object.values(operations)) {
+        const detail = await ask(s, through, operation, {})
+        if (detail === null) continue
+        expectCause(detail, faults, healthy)
+        if (detail.includes('That read needs')) expect(detail).toMatch(operation.readsTo!)
+        const quorums = advisedQuorums(detail)
+        if (quorums !== null) expect(await ask(s, through, operation, quorums), detail).toBeNull()
+        else {
+          expect(detail).toMatch(/(cannot succeed until .* back|more memory or disk)$/)
+          // A GET may still find the hint of a write from the outage.
+          if (operation !== GET) expect(await ask(s, through, operation, { r: 1, w: 1 }), detail).not.toBeNull()
+          waiting.push(operation)
+        }
+      }
+      if (waiting.length === 0) return
+      await recover(s, faults)
+      for (const operation of waiting) expect(await ask(s, through, operation, {})).toBeNull()
+    },
+  )
+})
