@@ -16,6 +16,17 @@ const runPosition = { number: fc.nat(), run: bucket, lsn: amount }
 const key = fc.oneof(bucket, fc.constant('ключ'.repeat(100)))
 const hash = fc.bigInt(0n, 2n ** 64n - 1n).map((value) => value.toString(16).padStart(16, '0'))
 const skipped = fc.array(fc.record({ member: bucket, why: label }))
+const finding = fc.record(
+  {
+    code: bucket,
+    severity: fc.constantFrom('critical', 'warning', 'info'),
+    message: label,
+    advice: label,
+    members: fc.array(bucket),
+    named: fc.record({ bucket, message: label }),
+  },
+  { requiredKeys: ['code', 'severity', 'message', 'advice', 'members'] },
+)
 const actorNames = fc.array(fc.record({ actor: hash, member: bucket, number: uint }))
 const orNull = <T>(arbitrary: Arbitrary<T>): Arbitrary<T | null> => fc.option(arbitrary, { nil: null })
 
@@ -553,7 +564,10 @@ const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ type: fc.constant('buckets' as const), names: fc.array(bucket), bootstrapping: fc.boolean() }),
   fc.record({ type: fc.constant('uses' as const) }),
-  fc.record({ type: fc.constant('stalls' as const), warnings: fc.array(label) }),
+  fc.record(
+    { type: fc.constant('stalls' as const), warnings: fc.array(label), findings: fc.array(finding) },
+    { requiredKeys: ['type', 'warnings'] },
+  ),
   fc.record({
     type: fc.constant('absence' as const),
     silentMs: amount,

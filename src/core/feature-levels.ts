@@ -131,6 +131,8 @@ export const LEVEL_OF = {
   // Release 0.9.0.
   /** A write may have a fence. An older node refuses it, and would keep a token tombstone for each first attempt. */
   fencedWrites: 8,
+  /** The reply about a member's stalls has findings instead of sentences. */
+  findings: 8,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

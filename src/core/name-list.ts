@@ -8,3 +8,8 @@ export function named(names: readonly string[]): string {
   const shown = more > 0 ? [...names.slice(0, NAMES_MAX), `${more} more`] : names
   return shown.length > 1 ? `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}` : shown.join('')
 }
+
+/** The names, then the verb in the form that agrees with them. */
+export function subject(names: readonly string[], singular: string, plural: string): string {
+  return `${named(names)} ${names.length === 1 ? singular : plural}`
+}

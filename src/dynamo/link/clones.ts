@@ -1,5 +1,7 @@
 // Remembers the members that have been seen running twice, on a data directory and on a copy of it.
 
+import { type Finding, finding } from '../../core/findings.ts'
+
 /** How long the warning is shown. A refused copy exits within seconds, and the warning has to outlast it. */
 const REMEMBERED_MS = 300_000
 
@@ -20,12 +22,15 @@ export class Clones {
     this.#seen.set(member, { first, second, at: this.#monotonic() })
   }
 
-  get warnings(): string[] {
+  get findings(): Finding[] {
     const recent = [...this.#seen].filter(([, { at }]) => this.#monotonic() - at < REMEMBERED_MS)
-    return recent.map(
-      ([member, { first, second }]) =>
-        `${member} was seen running twice, at ${first} and ${second}, on copies of one data directory. ` +
+    return recent.map(([member, { first, second }]) =>
+      finding(
+        'member-cloned',
+        `${member} was seen running twice, at ${first} and ${second}, on copies of one data directory.`,
         'Stop the copy, or give it another --cluster name or --secret.',
+        [member],
+      ),
     )
   }
 }

@@ -3,6 +3,7 @@
 
 import type { Refusal } from '../../core/removal/decision.ts'
 import type { Feature } from '../../core/feature-levels.ts'
+import type { MayName } from '../../core/findings.ts'
 import type { BucketChange } from '../../dynamo/cluster/buckets/bucket-registry.ts'
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { ActorName } from '../../core/causality/clock-text.ts'
@@ -39,6 +40,9 @@ export interface NotServing {
   readonly type: 'not-serving'
   readonly detail: string
 }
+
+/** The cluster's status without the judgement of its health. */
+export type ClusterState = Omit<ClusterStatus, 'findings' | 'warnings'>
 
 export type MembersOverview = Pick<Overview, 'cluster' | 'reports' | 'events'>
 
@@ -153,11 +157,12 @@ export interface StatusApi {
   /** Why the node is not ready, or fails one of these further checks. Null if it passes. */
   whyNotReady(checks: ReadinessChecks): Promise<string | null>
   /** The cluster status from this node's own knowledge. */
-  cluster(): ClusterStatus
-  /** Like `cluster`, but also asks each member whether it is bootstrapping. */
-  pollCluster(): Promise<ClusterStatus>
-  /** The warnings that may name buckets. They are apart from those of `cluster`, because not every token may see a name. */
-  bucketWarnings(mayName: (bucket: string) => boolean): readonly string[]
+  cluster(): ClusterState
+  /**
+   * Like `cluster`, but also asks the members whether they are bootstrapping or stalled, and judges the health. The
+   * findings name only the buckets that `mayName` allows, and none without it.
+   */
+  pollCluster(mayName?: MayName): Promise<ClusterStatus>
   /** The other known members, and whether each is reachable. */
   peers(): readonly PeerStatus[]
   /** The work on this node that waits for an unreachable member, with advice. */

@@ -1,5 +1,6 @@
 // Builds the last layer of a node: anti-entropy, hinted handoff, tombstone GC and the scheduler that runs them.
 
+import { warningsOf } from '../../core/findings.ts'
 import { LogRateLimiter } from '../../dynamo/link/log-rate-limiter.ts'
 import { AntiEntropy } from '../../dynamo/repair/anti-entropy.ts'
 import { ActorRetirement } from '../../dynamo/repair/actor-retirement.ts'
@@ -182,10 +183,13 @@ export function buildRepairLayer(
     progressFor: (member) => repairScheduler.progressFor(member),
   })
   const experiments = new Experiments(repairSwitches)
-  below.requests.register('stalls', () => ({
-    type: 'stalls',
-    warnings: [...repairScheduler.stalls, ...experiments.warnings],
-  }))
+  below.requests.register('stalls', (from) => {
+    const findings = [...repairScheduler.stalls, ...experiments.findings]
+    // An older member shows its warnings to every token, so it gets the texts that name no bucket.
+    return [options.name, from.name].every((member) => featureLevels.supports(member, 'findings'))
+      ? { type: 'stalls', warnings: [], findings }
+      : { type: 'stalls', warnings: warningsOf(findings) }
+  })
   below.requests.register('repair-switches', (_from, request) => {
     repairSwitches.receive(request)
     return { type: 'repair-switches' }

@@ -4,6 +4,7 @@
 //
 // Invariant: at most one anti-entropy round runs at a time.
 
+import { ALL_BUCKETS, type MemberFinding, shownTo, textOf } from '../../core/findings.ts'
 import { MalformedBytes } from '../../core/bytes.ts'
 import { QuorateError } from '../../errors.ts'
 import type { Traffic } from '../../dynamo/link/counters.ts'
@@ -26,7 +27,7 @@ import type { DataPlane } from './data-plane.ts'
 import type { NodeOptions } from './options.ts'
 import type { RepairReports } from './status/repair-reports.ts'
 import type { RepairSwitches } from './repair-switches.ts'
-import { lossStatus, lossWarning } from './status/losses.ts'
+import { lossFinding, lossStatus } from './status/losses.ts'
 import { stallsOf } from './status/stalls.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -147,7 +148,8 @@ export class RepairScheduler {
       reports.reportIfDue()
       this.#followLosses()
       this.#logProgressIfDue()
-      for (const stall of this.stalls) if (this.#logLimiter.isDue(stall)) options.logger.warn({}, stall)
+      for (const stall of this.stalls.map((one) => textOf(shownTo(ALL_BUCKETS, one))))
+        if (this.#logLimiter.isDue(stall)) options.logger.warn({}, stall)
       return partitionHandoff.pass(signal)
     })
   }
@@ -185,7 +187,7 @@ export class RepairScheduler {
     }
     lossGossip.tick()
     for (const loss of losses.open)
-      if (this.#logLimiter.isDue(loss.id)) options.logger.error({}, lossWarning(lossStatus(loss)))
+      if (this.#logLimiter.isDue(loss.id)) options.logger.error({}, textOf(lossFinding(lossStatus(loss))))
   }
 
   /** Starts the eviction task once the first bucket with eviction exists. */
@@ -377,7 +379,7 @@ export class RepairScheduler {
     return this.#deps.antiEntropy.treeWalks
   }
 
-  get stalls(): string[] {
+  get stalls(): MemberFinding[] {
     return stallsOf(this.#deps)
   }
 

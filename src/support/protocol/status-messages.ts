@@ -1,5 +1,6 @@
 // The messages with which a node collects reports for operators from the other members.
 
+import { SEVERITIES } from '../../core/findings.ts'
 import {
   AMOUNT,
   BOOLEAN,
@@ -10,6 +11,8 @@ import {
   listOf,
   type Message,
   NAME,
+  oneOf,
+  optional,
   tuple,
   type ValueOf,
 } from './layout.ts'
@@ -77,10 +80,24 @@ export const RATES = {
   },
 }
 
-/** Asks what a member cannot finish for lack of space or of another member. */
+/** A `MemberFinding`. Its code is a text, so that a later release can add codes. */
+const FINDING = tuple({
+  code: NAME,
+  severity: oneOf(SEVERITIES),
+  message: REASON,
+  advice: REASON,
+  members: listOf(NAME),
+  named: optional(tuple({ bucket: BUCKET, message: REASON })),
+})
+
+/** Asks for the findings that only the receiver can make, such as what it cannot finish for lack of space. */
 export const STALLS = {
   request: {},
-  reply: { warnings: listOf(REASON) },
+  reply: {
+    /** The findings as texts, if either side is below feature level 8. Otherwise it is empty. */
+    warnings: listOf(REASON),
+    findings: optional(listOf(FINDING)),
+  },
 }
 
 const NAMES = listOf(tuple({ actor: HASH, member: NAME, number: INTEGER }))

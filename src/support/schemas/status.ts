@@ -85,7 +85,19 @@ export const ClusterJson = Type.Object({
       'The feature level that the member last advertised; 0 if it advertises none or this node has had no contact with it.',
     ),
   }),
-  warnings: texts('Risks that an operator should remove, such as replicas that share a host, and how.'),
+  findings: rows(
+    {
+      code: text('The kind of finding, such as `no-quorum`. Codes are stable, and later releases add more.'),
+      severity: oneOf(['critical', 'warning', 'info']),
+      message: text('What is wrong. Its wording may change.'),
+      advice: text('What to do. Empty for `older-member-warning`, whose message includes it.'),
+      members: texts('The members that it is about, if any.'),
+    },
+    'The cluster’s health as this node judges it, worst first. A finding names only buckets that the token may see.',
+  ),
+  warnings: texts(
+    'The message and advice of some findings: keys without a quorum, and risks that an operator should remove.',
+  ),
   losses: optional(listOf(LossJson, 'Present while keys may be lost, until the operator accepts that.')),
   removals: rows(
     {

@@ -109,6 +109,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await createBucket('late', { w: 1 })
     await cluster.kill(3)
     await shows(page, 'node-3 is unreachable, but every partition still has a majority')
+    await shows(page, /No errors in the \d+ s that this tab has watched/)
     await rowOf('node-3').getByText('Unreachable').waitFor()
     await cluster.restart(3)
     await rowOf('node-3').getByText('Up', { exact: true }).waitFor()

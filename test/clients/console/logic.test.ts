@@ -3,13 +3,14 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { mayRead, mayWrite } from '../../../src/clients/console/api/scopes.ts'
-import type { Member, Vitals } from '../../../src/clients/console/api/types.ts'
+import type { Cluster, Member, Vitals } from '../../../src/clients/console/api/types.ts'
 import { fromEditable, indented, textOf, toEditable } from '../../../src/clients/console/data/bytes.ts'
 import { brokenRedisRule } from '../../../src/clients/console/data/redis-types.ts'
 import { type Facts, findingsAbout, findingsOf } from '../../../src/clients/console/overview/health.ts'
-import { extended } from '../../../src/clients/console/overview/rates.ts'
+import { asOf, extended, noneSeen, type Sample, watchedSpans } from '../../../src/clients/console/overview/rates.ts'
 import { EVENTS_MAX, merged } from '../../../src/clients/console/state/events.ts'
 import { COLLECTION_TYPES, collectionTypeOf } from '../../../src/core/atomic/collections.ts'
+import { type Finding, finding } from '../../../src/core/findings.ts'
 import { Scopes } from '../../../src/server/service/scopes.ts'
 
 const NAMES = ['a', 'b', 'c']
@@ -30,6 +31,8 @@ const WELL: Vitals = {
 const TIGHT = { usedBytes: 95, bytesMax: 100 }
 const DOWN: Partial<Member> = { status: 'unreachable', reachableFrom: 'nowhere' }
 
+const C_IS_DOWN = finding('member-unreachable', 'c is unreachable.', 'Start it.', ['c'])
+
 function facts(members: Record<string, Partial<Member>>, vitals: Record<string, Partial<Vitals>> = {}): Facts {
   const all = NAMES.map(
     (name) => ({ name, status: 'alive', featureLevel: 1, version: '1', ...members[name] }) as Member,
@@ -38,18 +41,12 @@ function facts(members: Record<string, Partial<Member>>, vitals: Record<string, 
     node: 'a',
     dev: false,
     latencyBounds: [0.001, 0.01],
-    cluster: { name: 'c', partitions: 1, members: all, change: null, replacements: [] },
+    cluster: { name: 'c', partitions: 1, members: all, change: null, replacements: [], findings: [] },
     reports: all.map(({ name, status, featureLevel }) => ({
       name,
       vitals: status === 'unreachable' || featureLevel === 0 ? null : { ...WELL, ...vitals[name] },
       progress: null,
     })),
-    ring: {
-      partitions: 1,
-      n: 3,
-      members: NAMES.map((name) => ({ name, primary: 0, owned: 1 })),
-      preferenceLists: [[0, 1, 2]],
-    },
     history: [],
     events: [],
   }
@@ -60,24 +57,30 @@ function changing(change: object, given: Facts): Facts {
   return { ...given, cluster: { ...given.cluster, change: whole } }
 }
 
+function judged(given: Facts, ...findings: Finding[]): Facts {
+  return { ...given, cluster: { ...given.cluster, findings } }
+}
+
 function withoutReport(member: string, given: Facts): Facts {
   return { ...given, reports: given.reports.map((one) => (one.name === member ? { ...one, vitals: null } : one)) }
 }
 
 test.for<[string, string, Facts]>([
   ['ok', 'All 3 members are healthy.', facts({})],
-  ['warn', 'c is unreachable, but every partition still has a majority.', facts({ c: DOWN })],
-  ['bad', 'b and c are unreachable, so 100% of the partitions have no majority.', facts({ b: DOWN, c: DOWN })],
+  ['bad', 'No quorum.', judged(facts({}), finding('no-quorum', 'No quorum.', ''))],
   [
     'warn',
     'The link b ↔ c is down, although both ends are running.',
     facts({}, { b: { unreachable: ['c'] }, c: { unreachable: ['b'] } }),
   ],
-  ['warn', 'c is slow.', facts({ c: { slow: true } })],
-  ['warn', 'c is slow.', withoutReport('c', facts({ c: { slow: true } }))],
+  [
+    'warn',
+    'c is slow.',
+    judged(withoutReport('c', facts({ c: { slow: true } })), finding('member-slow', 'c is slow.', '')),
+  ],
   // Another member has noticed the death of c before the serving node has.
   ['warn', 'c did not report in time.', withoutReport('c', facts({}, { b: { unreachable: ['c'] } }))],
-  ['bad', 'b refuses writes: the memory is full.', facts({ c: DOWN }, { b: { full: 'memory' } })],
+  ['bad', 'b refuses writes: the memory is full.', judged(facts({ c: DOWN }, { b: { full: 'memory' } }), C_IS_DOWN)],
   ['bad', 'b refuses writes: the disk is full.', facts({}, { b: { full: 'log, checkpoint' } })],
   ['bad', 'b refuses writes: the disk is too slow.', facts({}, { b: { full: 'pace' } })],
   ['warn', 'b has used over 90% of its memory.', facts({}, { b: { memory: TIGHT, evictableBytes: 1 } })],
@@ -94,50 +97,44 @@ test.for<[string, string, Facts]>([
   [
     'info',
     'c is leaving.',
-    changing(
-      { leaving: ['c'] },
+    judged(
       facts({ c: { status: 'leaving' } }, { c: { notReady: 'any words', notReadyCode: 'leaving' } }),
+      finding('change-running', 'c is leaving.', ''),
     ),
   ],
-  ['info', 'c is joining.', changing({ joining: ['c'] }, withoutReport('c', facts({ c: { status: 'joining' } })))],
-  ['warn', 'c is being removed.', changing({ leaving: ['c'] }, facts({ c: DOWN }))],
-  ['info', 'c runs an older version.', facts({ c: { featureLevel: 0 } })],
-  ['warn', 'Requests are failing, at 4 a second.', { ...facts({}), history: [{ atMs: 1, failed: 4 }] }],
+  [
+    'info',
+    'c is joining.',
+    judged(
+      changing({ joining: ['c'] }, withoutReport('c', facts({ c: { status: 'joining' } }))),
+      finding('change-running', 'c is joining.', ''),
+    ),
+  ],
+  ['warn', 'Requests are failing, at 4 a second.', { ...facts({}), history: [{ atMs: 0 }, { atMs: 1, failed: 4 }] }],
 ])('the verdict is %s: %s', ([tone, what, given]) => {
   expect(findingsOf(given)[0]).toMatchObject({ tone, what })
 })
 
 test('a member has the findings that name it, and the errors of its own traffic', () => {
-  const given = { ...facts({ c: DOWN }, { b: { full: 'memory' } }), history: [{ atMs: 1, shed: 4 }] }
+  const given = { ...judged(facts({ c: DOWN }, { b: { full: 'memory' } }), C_IS_DOWN), history: [{ atMs: 1, shed: 4 }] }
   const about = (name: string, shed = 0): string[] =>
     findingsAbout(given, name, [{ atMs: 1, shed }]).map(({ what }) => what)
   expect(about('a', 4)).toEqual(['a is overloaded and refuses 4 requests a second.'])
   expect(about('b')).toEqual(['b refuses writes: the memory is full.'])
-  expect(about('c')).toEqual(['c is unreachable, but every partition still has a majority.'])
+  expect(about('c')).toEqual(['c is unreachable.'])
 })
 
-test('a dead member has the countdown or obstacle of its removal, and the work that waits for it', () => {
-  const given = facts({ b: { status: 'filling' }, c: DOWN })
-  const about = (cluster: object): string[] =>
-    findingsAbout({ ...given, cluster: { ...given.cluster, ...cluster } }, 'c', []).map(
-      ({ what, advice }) => `${what} ${advice}`,
+test('a node without findings shows its warnings whole, and is never called healthy', () => {
+  const shown = (given: Facts, warnings?: string[]): string[] =>
+    findingsOf({ ...given, cluster: { ...given.cluster, findings: undefined, warnings } as unknown as Cluster }).map(
+      ({ tone, what }) => `${tone}: ${what}`,
     )
-  const removal = { host: 'c', members: ['c'], state: 'waiting', remainingMs: 600_000, obstacle: null }
-  expect(about({ removals: [removal] }).slice(1)).toEqual([
-    'c will be removed automatically in 10 min. Start it before then to keep it.',
-    expect.stringMatching(/^The rebuild of b is waiting for c\. Start it .* remove or replace it/),
-  ])
-  expect(about({ removals: [{ ...removal, state: 'blocked', obstacle: 'Why.' }] })).toContain(
-    'c cannot be removed automatically. Why.',
-  )
-})
-
-test('each warning of the node is a finding with its advice', () => {
-  const given = facts({})
-  const warnings = ['a and a.p2 share 3 partitions. Add a host. Or lower n.', 'The second has no advice.']
-  expect(findingsOf({ ...given, cluster: { ...given.cluster, warnings } })).toEqual([
-    { tone: 'warn', what: 'a and a.p2 share 3 partitions.', advice: 'Add a host. Or lower n.' },
-    { tone: 'warn', what: 'The second has no advice.', advice: '' },
+  const older = 'info: a runs an older version, which does not judge the cluster’s health.'
+  expect(shown(facts({}))).toEqual([older])
+  expect(shown(facts({ b: DOWN, c: DOWN }), ['One. Two.'])).toEqual([
+    'bad: b and c are unreachable.',
+    'warn: One. Two.',
+    older,
   ])
 })
 
@@ -158,6 +155,25 @@ test('rates are summed over the members, and a restart or a pause causes no spik
   const now = facts({}, { a: busy, b: busy, c: busy })
   expect(extended([{ atMs: 0 }], before, now, 2000).at(-1)).toMatchObject({ reads: 100, writes: 0, p50: 0.5 })
   expect(extended([{ atMs: 0 }], before, now, 60_000).at(-1)).toEqual({ atMs: 60_000 })
+})
+
+test('a chart speaks only of the time that the tab has watched', () => {
+  const polled = (...seconds: number[]): Sample[] => seconds.map((at) => ({ atMs: 1000 * at, reads: 0 }))
+  expect(noneSeen('errors', [{ atMs: 0 }, { atMs: 1000 }])).toBeNull()
+  const history = [{ atMs: 0 }, ...polled(1, 2), { atMs: 50_000 }, ...polled(51)]
+  expect(watchedSpans(history)).toEqual([
+    { fromMs: 0, toMs: 2000 },
+    { fromMs: 50_000, toMs: 51_000 },
+  ])
+  expect(noneSeen('errors', history)).toBe('No errors in the 3 s that this tab has watched')
+  // The polls have stopped.
+  expect(asOf(history, 52_000)).toBe(history)
+  expect(asOf(history, 130_000).at(-1)).toEqual({ atMs: 130_000 })
+  expect(noneSeen('errors', asOf(history, 130_000))).toContain('the 1 s')
+  expect(noneSeen('errors', asOf(history, 200_000))).toBeNull()
+  const later = { atMs: 1000 }
+  const withoutC = extended([{ atMs: 0 }], facts({}), facts({ c: DOWN }, { a: later, b: later }), 1000)
+  expect(noneSeen('errors', withoutC)).toMatch(/1 s .* on the members that reported$/)
 })
 
 test('indenting JSON changes nothing but the space between its tokens', () => {

@@ -279,6 +279,29 @@ test.each([[[]], [['--json']]])('status --wait %j lists only the members after t
   expect([status, stdout.match(/\w+-one/g)]).toEqual([0, ['new-one']])
 })
 
+test.each([[[]], [['--wait']]])('status %j prints each finding once on stderr, and succeeds', async (flags) => {
+  const findings = [
+    { code: 'no-quorum', severity: 'critical', message: 'Bad\u001b.', advice: 'Act.', members: [] },
+    { code: 'older-member-warning', severity: 'warning', message: 'Old.', advice: '', members: [] },
+    { code: 'change-running', severity: 'info', message: 'd is joining.', advice: 'Wait.', members: ['d'] },
+  ]
+  const warnings = ['Bad\u001b. Act.', 'Old.']
+  const views = [{ ...settled, change, warnings }]
+  node = await fakeNode(({ url }) => ({
+    status: 200,
+    body: url === '/v1/cluster' ? { id: 'x', members: [], change, findings, warnings } : (views.pop() ?? settled),
+  }))
+  const { status, stderr } = await runCli(['cluster', ...flags, '--url', node.url])
+  expect([status, stderr.match(/^(critical|warning|info|d joins).*/gm)]).toEqual([
+    0,
+    [
+      saying(/^critical: Bad\\\w+\. Act\. \[no-quorum]$/),
+      'warning: Old. [older-member-warning]',
+      'info: d is joining. Wait. [change-running]',
+    ],
+  ])
+})
+
 test('status shows the countdown or the obstacle of an automatic removal', async () => {
   const removals = [
     { host: 'a', state: 'waiting', remainingMs: 600_000, obstacle: null },

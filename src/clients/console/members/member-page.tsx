@@ -40,10 +40,10 @@ export function MemberPage({ polled, identity, name }: { polled: Polled; identit
       </header>
       {member && (
         <ul class="stack tight" aria-label="Alerts">
-          {findingsAbout(polled, name, history).map(({ tone, what, advice }) => (
+          {findingsAbout(polled, name, history).map(({ code, tone, what, advice }) => (
             <li>
               <Notice tone={tone}>
-                <strong>{what}</strong> {advice}
+                <strong>{what}</strong> {advice} {code && <code>{code}</code>}
               </Notice>
             </li>
           ))}

@@ -2,7 +2,7 @@
 
 import { isAdmin } from '../api/scopes.ts'
 import type { Identity, Member } from '../api/types.ts'
-import { removals } from '../overview/health.ts'
+import { findingsWith } from '../overview/health.ts'
 import { MemberGroups } from '../overview/member-groups.tsx'
 import { MemberLink, MemberState, sortedMembers } from '../overview/member-state.tsx'
 import type { Polled } from '../state/feed.ts'
@@ -58,7 +58,7 @@ export function MembersScreen({ polled, identity }: { polled: Polled; identity: 
             : 'Changing the members needs a token with the admin scope.'}
         </p>
       </header>
-      {removals(polled).map(({ tone, what, advice }) => (
+      {findingsWith(polled, 'removal-scheduled', 'removal-blocked').map(({ tone, what, advice }) => (
         <Notice tone={tone}>{`${what} ${advice}`}</Notice>
       ))}
       <Progress polled={polled} />

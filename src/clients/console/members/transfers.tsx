@@ -1,7 +1,7 @@
 // The progress of a membership change or a rebuild: its step, and each member's partitions.
 
 import type { Pace } from '../../../support/schemas/status.ts'
-import { changeInWords, waiting } from '../overview/health.ts'
+import { findingsWith } from '../overview/health.ts'
 import type { Polled } from '../state/feed.ts'
 import { counted, formatBytes, formatSpan, listed } from '../ui/format.ts'
 import { Bar, Empty, Notice, Status } from '../ui/parts.tsx'
@@ -15,7 +15,8 @@ export function isMoving({ cluster, reports }: Polled): boolean {
 export function Transfers({ polled }: { polled: Polled }) {
   if (!isMoving(polled)) return <Empty title="No data is moving" />
   const { change } = polled.cluster
-  const blocked = waiting(polled)
+  const [running] = findingsWith(polled, 'change-running', 'removal-running')
+  const waits = findingsWith(polled, 'change-waiting', 'rebuild-waiting')
   const isReceiving = polled.reports.some(({ progress }) => progress?.open)
   const current = change ? (change.step === 'gathering' ? 0 : 1) : isReceiving ? 0 : 2
   return (
@@ -29,11 +30,15 @@ export function Transfers({ polled }: { polled: Polled }) {
       </ol>
       {change && (
         <p class="note">
-          {changeInWords(polled.cluster)}.
-          {!blocked && change.waitingFor.length > 0 && ` This step is waiting for ${listed(change.waitingFor)}.`}
+          {running?.what}
+          {waits.length === 0 &&
+            change.waitingFor.length > 0 &&
+            ` This step is waiting for ${listed(change.waitingFor)}.`}
         </p>
       )}
-      {blocked && <Notice tone="warn">{`${blocked.what} ${blocked.advice}`}</Notice>}
+      {waits.map(({ tone, what, advice }) => (
+        <Notice tone={tone}>{`${what} ${advice}`}</Notice>
+      ))}
       <ul class="progress">
         {polled.reports.map(({ name, progress }) => {
           if (!progress) return null

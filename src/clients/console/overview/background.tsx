@@ -41,7 +41,9 @@ export function Hints({ polled, title = 'Hints', only = () => true }: HintsProps
           return (
             <li key={target}>
               <strong>{`${counted(backlog, 'hint')} for ${target}`}</strong>
-              <span class="note">{isAway ? 'waiting for it' : `${formatCount(peak - backlog)} delivered`}</span>
+              <span class="note">
+                {isAway ? 'waiting for it' : `${formatCount(peak - backlog)} delivered while shown here`}
+              </span>
               <Bar share={1 - backlog / peak} label={`Hints delivered to ${target}`} />
               <small>
                 {formatBytes(sum(parts.map(({ bytes }) => bytes)))} on{' '}
@@ -77,7 +79,7 @@ export function Repair({ polled, mayStart }: { polled: Polled; mayStart: boolean
     </Button>
   )
   return (
-    <Card title="Repair" note="Replicas compare and sync." actions={button}>
+    <Card title="Repair" note="Replicas compare and sync. Keys are counted since each member started." actions={button}>
       {ages.length === 0 ? (
         <Empty title="There is no other member to sync with" />
       ) : (

@@ -1,11 +1,12 @@
-// Live charts of the requests, latency and errors of the cluster or of one member, since the page was opened.
+// Live charts of the requests, latency and errors of the cluster or of one member. The tab collects them, so they cover
+// only the time for which it has polled. The rest of the time axis is shaded.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { formatLatency, formatRate, sum } from '../ui/format.ts'
-import { type Sample, WINDOW_MS } from './rates.ts'
+import { asOf, noneSeen, type Rates, type Sample, type Span, watchedSpans, WINDOW_MS } from './rates.ts'
 
-type Series = readonly (readonly [field: Exclude<keyof Sample, 'atMs'>, label: string, colour: string])[]
+type Series = readonly (readonly [field: keyof Rates, label: string, colour: string])[]
 
 const REQUESTS: Series = [
   ['reads', 'Reads', '#5b6cf0'],
@@ -26,12 +27,47 @@ const SPANS = [30, 60]
 /** These greys are legible on both themes, so a change of theme needs no redraw. */
 const AXIS = { stroke: '#7d8698', font: '11px Inter, system-ui, sans-serif', ticks: { show: false } }
 
-export function Charts({ history }: { history: readonly Sample[] }) {
+const UNWATCHED_FILL = '#7d86981f'
+
+export function Charts(props: { history: readonly Sample[] }) {
+  const history = asOf(props.history, Date.now())
+  const ifFlat = (series: Series, things: string): string | null =>
+    history.some((sample) => series.some(([field]) => sample[field])) ? null : noneSeen(things, history)
+  const idle = ifFlat(REQUESTS, 'requests')
   return (
-    <div class="thirds">
-      <Chart title="Requests" unit="per second" series={REQUESTS} history={history} format={formatRate} isSummed />
-      <Chart title="Latency" unit="p99" series={LATENCY} history={history} format={formatLatency} isSummed={false} />
-      <Chart title="Errors" unit="per second" series={ERRORS} history={history} format={formatRate} isSummed />
+    <div class="stack tight">
+      <div class="thirds">
+        <Chart
+          title="Requests"
+          unit="per second"
+          series={REQUESTS}
+          history={history}
+          note={idle}
+          format={formatRate}
+          isSummed
+        />
+        <Chart
+          title="Latency"
+          unit="p99"
+          series={LATENCY}
+          history={history}
+          note={idle}
+          format={formatLatency}
+          isSummed={false}
+        />
+        <Chart
+          title="Errors"
+          unit="per second"
+          series={ERRORS}
+          history={history}
+          note={ifFlat(ERRORS, 'errors')}
+          format={formatRate}
+          isSummed
+        />
+      </div>
+      <p class="note">
+        The charts cover only the time that this tab has watched. Nothing is known about the shaded time.
+      </p>
     </div>
   )
 }
@@ -41,19 +77,27 @@ interface Props {
   readonly unit: string
   readonly series: Series
   readonly history: readonly Sample[]
+  /** Shown over a chart that has nothing to draw. */
+  readonly note: string | null
   readonly format: (value: number) => string
   /** Whether the headline is the sum of the series, or the first of them. */
   readonly isSummed: boolean
 }
 
-function Chart({ title, unit, series, history, format, isSummed }: Props) {
+function Chart({ title, unit, series, history, note, format, isSummed }: Props) {
   const box = useRef<HTMLDivElement>(null)
   const plot = useRef<uPlot | null>(null)
+  /** Relative to the latest sample. */
+  const watched = useRef<readonly Span[]>([])
   const [pointed, setPointed] = useState<number | null>(null)
   useEffect(() => {
     const element = box.current
     if (!element) return undefined
-    const chart = new uPlot(optionsOf(series, format, setPointed), [[]], element)
+    const chart = new uPlot(
+      optionsOf(series, format, setPointed, () => watched.current),
+      [[]],
+      element,
+    )
     const observer = new ResizeObserver(() =>
       chart.setSize({ width: element.clientWidth, height: element.clientHeight }),
     )
@@ -70,10 +114,10 @@ function Chart({ title, unit, series, history, format, isSummed }: Props) {
       const values = history.map((sample) => sample[field] ?? null)
       return values.some(Boolean) ? values : values.map(() => null)
     })
+    watched.current = watchedSpans(history).map(({ fromMs, toMs }) => ({ fromMs: fromMs - nowMs, toMs: toMs - nowMs }))
     plot.current?.setData([history.map(({ atMs }) => (atMs - nowMs) / 1000), ...columns])
   }, [history])
 
-  const isFlat = !history.some((sample) => series.some(([field]) => sample[field]))
   const shown = history[pointed ?? -1] ?? history.at(-1)
   const values = series.map(([field]) => shown?.[field])
   const headline = values[0] === undefined ? undefined : isSummed ? sum(values.map((value) => value ?? 0)) : values[0]
@@ -82,7 +126,7 @@ function Chart({ title, unit, series, history, format, isSummed }: Props) {
       <header>
         <h2>{title}</h2>
         {headline === undefined ? (
-          <p class="note">{shown?.reads === undefined ? 'measuring…' : '–'}</p>
+          <p class="note">{shown?.reads === undefined ? 'not measured' : '–'}</p>
         ) : (
           <p>
             <strong class="figure">{format(headline)}</strong> <span class="note">{unit}</span>
@@ -90,7 +134,7 @@ function Chart({ title, unit, series, history, format, isSummed }: Props) {
         )}
       </header>
       <div ref={box} class="plot" aria-hidden="true" />
-      {isFlat && history.length > 1 && <p class="note">{series === ERRORS ? 'No errors' : 'No requests'}</p>}
+      {note !== null && <p class="note">{note}</p>}
       <ul class="legend">
         {series.map(([, label, colour], index) => {
           const value = values[index]
@@ -106,14 +150,22 @@ function Chart({ title, unit, series, history, format, isSummed }: Props) {
   )
 }
 
-function optionsOf(series: Series, format: Props['format'], onPoint: (index: number | null) => void): uPlot.Options {
+function optionsOf(
+  series: Series,
+  format: Props['format'],
+  onPoint: (index: number | null) => void,
+  watched: () => readonly Span[],
+): uPlot.Options {
   return {
     width: 300,
     height: 120,
     padding: [8, 14, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
-    hooks: { setCursor: [(chart) => onPoint(chart.cursor.idx ?? null)] },
+    hooks: {
+      setCursor: [(chart) => onPoint(chart.cursor.idx ?? null)],
+      drawAxes: [(chart) => shadeUnwatched(chart, watched())],
+    },
     scales: {
       x: { time: false, range: (_chart, min) => [-(SPANS.find((span) => span >= -(min ?? 0)) ?? WINDOW_MS / 1000), 0] },
       y: { range: (_chart, _min, max) => [0, Math.max(1, (max ?? 0) * 1.15)] },
@@ -144,6 +196,19 @@ function optionsOf(series: Series, format: Props['format'], onPoint: (index: num
       })),
     ],
   }
+}
+
+function shadeUnwatched(chart: uPlot, watched: readonly Span[]): void {
+  const { ctx, bbox } = chart
+  const xOf = (ms: number): number => Math.max(bbox.left, chart.valToPos(ms / 1000, 'x', true))
+  let left = bbox.left
+  ctx.save()
+  ctx.fillStyle = UNWATCHED_FILL
+  for (const { fromMs, toMs } of [...watched, { fromMs: 0, toMs: 0 }]) {
+    ctx.fillRect(left, bbox.top, xOf(fromMs) - left, bbox.height)
+    left = xOf(toMs)
+  }
+  ctx.restore()
 }
 
 /** A sample between two gaps has no line, so it is drawn as a point. */

@@ -32,12 +32,14 @@ export function Events({ polled, member }: { polled: Polled; member?: string }) 
       title="Recent events"
       note={
         polled.isShared
-          ? 'What the members of this host have seen, newest first.'
-          : `What ${polled.node} has seen since it started, newest first.`
+          ? 'The latest events that the members of this host have seen while they were running, newest first.'
+          : `The latest events that ${polled.node} has seen while it was running, newest first.`
       }
       actions={toggle}
     >
-      {events.length === 0 && <Empty title="No recent events" />}
+      {events.length === 0 && (
+        <Empty title={member === undefined ? 'No events were reported' : 'None of them is about this member'} />
+      )}
       <ul class="events">
         {events.slice(0, showsAll ? undefined : SHOWN_AT_FIRST).map(({ atMs, kind, text }) => {
           // A node that was upgraded after it served this page may know more kinds.

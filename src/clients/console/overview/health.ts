@@ -1,14 +1,17 @@
-// Finds what is wrong with the cluster, worst first, and says what to do about each finding.
+// Lists what is wrong with the cluster, worst first. The node judges the cluster's health. This file adds only what
+// needs the members' vital signs or the traffic that the page has watched.
 
-import type { Cluster, Member, Overview, Ring, Vitals } from '../api/types.ts'
-import { counted, formatRate, formatShare, formatSpan, listed, sentence, subject, sum } from '../ui/format.ts'
+import type { Cluster, Overview, Vitals } from '../api/types.ts'
+import { counted, formatRate, listed, sentence, subject, sum } from '../ui/format.ts'
 import type { Tone } from '../ui/tone.ts'
+import { findingsOfOlder } from './older-node.ts'
 import type { Sample } from './rates.ts'
 
 const NEARLY_FULL = 0.9
 /** Errors count for this long, so that the summary does not flicker. */
 const RECENT_MS = 5000
 const SEVERITY: readonly Tone[] = ['bad', 'warn', 'info']
+const TONES = { critical: 'bad', warning: 'warn', info: 'info' } as const
 /** The limits that a member's `full` can name, grouped by their remedy. */
 const LIMITS = [
   [
@@ -21,6 +24,8 @@ const LIMITS = [
 ] as const
 
 export interface Finding {
+  /** Only the node's findings have one. */
+  readonly code?: string
   readonly tone: Tone
   readonly what: string
   readonly advice: string
@@ -29,15 +34,12 @@ export interface Finding {
 }
 
 export interface Facts extends Overview {
-  readonly ring: Ring | null
   readonly history: readonly Sample[]
 }
 
 export function findingsOf(facts: Facts): [Finding, ...Finding[]] {
-  const checks = [reachability, removals, serving, capacity, errors, warnings, background]
-  // A node's warning may repeat a finding of the console.
-  const distinct = new Map(checks.flatMap((check) => [...check(facts)]).map((finding) => [finding.what, finding]))
-  const [first = allWell(facts), ...rest] = worstFirst([...distinct.values()])
+  const checks = [reported, reachability, serving, capacity, errors, background]
+  const [first = allWell(facts), ...rest] = worstFirst(checks.flatMap((check) => [...check(facts)]))
   return [first, ...rest]
 }
 
@@ -50,56 +52,19 @@ function worstFirst(findings: readonly Finding[]): Finding[] {
   return findings.toSorted((a, b) => SEVERITY.indexOf(a.tone) - SEVERITY.indexOf(b.tone))
 }
 
-/** The first sentence of a node's warning says what is wrong, and the rest what to do. Older nodes report none. */
-function warnings({ cluster }: Facts): Finding[] {
-  return (cluster.warnings ?? []).map((warning) => {
-    const [what = '', ...advice] = warning.split(/(?<=\.) /)
-    return { tone: 'warn', what, advice: advice.join(' ') }
-  })
+/** The node's findings that have one of these codes. */
+export function findingsWith(facts: Pick<Facts, 'cluster' | 'node'>, ...codes: readonly string[]): Finding[] {
+  return reported(facts).filter(({ code = '' }) => codes.includes(code))
 }
 
-/** The countdowns and obstacles of `--remove-after`. Older nodes report none. */
-export function removals({ cluster }: Pick<Facts, 'cluster'>): Finding[] {
-  return (cluster.removals ?? [])
-    .filter(({ state }) => state !== 'removing')
-    .map(({ host, members, remainingMs, obstacle }) => ({
-      tone: 'warn',
-      what:
-        obstacle === null
-          ? `${host} will be removed automatically in ${formatSpan(remainingMs)}.`
-          : `${host} cannot be removed automatically.`,
-      advice: obstacle ?? 'Start it before then to keep it.',
-      about: members,
-    }))
-}
-
-/** The membership change or rebuild that waits for unreachable members, if any. */
-export function waiting(facts: Pick<Facts, 'cluster' | 'reports'>): Finding | null {
-  const { change, members } = facts.cluster
-  const receiving = receivingIn(facts)
-  const blocking = members.filter(
-    ({ name, status }) =>
-      status === 'unreachable' && (change ? change.waitingFor.includes(name) : receiving.length > 0),
-  )
-  if (blocking.length === 0) return null
-  const names = blocking.map(({ name }) => name)
-  const [them, one] = names.length === 1 ? ['it', 'it'] : ['them', 'one']
-  return {
-    tone: 'warn',
-    what: `${change ? 'A membership change' : `The rebuild of ${listed(receiving)}`} is waiting for ${listed(names)}.`,
-    advice: blocking.every(({ reachableFrom }) => reachableFrom === 'others')
-      ? `Other members reach ${them}, so repair the network.`
-      : `Start ${them} or repair the network. If ${one} is gone for good, remove or replace it under Members.`,
-    about: [...names, ...(change ? [...change.joining, ...change.leaving] : receiving)],
-  }
-}
-
-function receivingIn({ cluster, reports }: Pick<Facts, 'cluster' | 'reports'>): string[] {
-  return cluster.members
-    .filter(
-      ({ name, status }) => status === 'filling' || reports.some((one) => one.name === name && one.progress?.open),
-    )
-    .map(({ name }) => name)
+function reported({ cluster, node }: Pick<Facts, 'cluster' | 'node'>): Finding[] {
+  return (cluster.findings ?? findingsOfOlder(cluster, node)).map(({ code, severity, message, advice, members }) => ({
+    code,
+    tone: TONES[severity],
+    what: message,
+    advice,
+    about: members,
+  }))
 }
 
 function allWell({ cluster: { members }, reports }: Facts): Finding {
@@ -113,50 +78,18 @@ function allWell({ cluster: { members }, reports }: Facts): Finding {
     : { tone: 'ok', what: `All ${members.length} members are ${state}.`, advice: 'There is nothing to do.' }
 }
 
-function* reachability(facts: Facts): Generator<Finding> {
-  const { cluster, dev, node, ring, reports } = facts
-  const named = (test: (member: Member) => boolean): string[] => cluster.members.filter(test).map(({ name }) => name)
-  const away = named(({ status }) => status === 'unreachable')
-  const cutOff = named(({ status, reachableFrom }) => status === 'unreachable' && reachableFrom === 'others')
-  const dead = away.filter((name) => !cutOff.includes(name))
-  const down = dead.filter((name) => !beingRemoved(cluster).includes(name))
-  if (down.length > 0) {
-    const isUp = (index: number): boolean => !dead.includes(ring?.members[index]?.name ?? '')
-    const lost = ring?.preferenceLists.filter((list) => 2 * list.filter(isUp).length <= list.length).length ?? 0
-    const [it, them] = down.length === 1 ? ['it is', 'it'] : ['they are', 'them']
-    const who = subject(down, 'is unreachable', 'are unreachable')
-    const repair = dev ? 'heal the links in the Playground' : 'repair the network'
-    // Seen from a minority, the others look dead while they may be serving. Removing them would split the cluster.
-    const advice =
-      2 * down.length > cluster.members.length
-        ? `${node} may be the one that is cut off, so check from another member too. Restart what is down, or ${repair}. Remove a member only if it is gone for good.`
-        : `Restart ${them} or ${repair}. If ${it} gone for good, remove ${them} under Members.`
-    yield lost > 0
-      ? {
-          tone: 'bad',
-          what: `${who}, so ${formatShare(lost, cluster.partitions)} of the partitions have no majority.`,
-          advice: `Strict and atomic requests on those partitions fail. ${advice}`,
-          about: down,
-        }
-      : {
-          tone: 'warn',
-          what: ring ? `${who}, but every partition still has a majority.` : `${who}.`,
-          advice,
-          about: down,
-        }
-  }
-  const silent = named(
+/** The links between other members, and the members that did not report. */
+function* reachability({ cluster, dev, reports }: Facts): Generator<Finding> {
+  const away = cluster.members.filter(({ status }) => status === 'unreachable').map(({ name }) => name)
+  const silent = cluster.members.filter(
     ({ name, status, featureLevel }) =>
       status !== 'unreachable' && featureLevel > 0 && reports.some((report) => report.name === name && !report.vitals),
   )
-  const pairs = [
-    ...cutOff.map((name) => [node, name]),
-    ...reports.flatMap(({ name, vitals }) =>
-      (vitals?.unreachable ?? [])
-        .filter((peer) => !away.includes(peer) && !silent.includes(peer))
-        .map((peer) => [name, peer]),
-    ),
-  ]
+  const pairs = reports.flatMap(({ name, vitals }) =>
+    (vitals?.unreachable ?? [])
+      .filter((peer) => !away.includes(peer) && !silent.some((member) => member.name === peer))
+      .map((peer) => [name, peer]),
+  )
   const links = new Set(pairs.map((pair) => pair.sort().join(' ↔ ')))
   if (links.size > 0)
     yield {
@@ -165,16 +98,9 @@ function* reachability(facts: Facts): Generator<Finding> {
       advice: `${dev ? 'Heal the links in the Playground' : 'Check the firewall and the routes between their peer ports'}. Do not remove these members.`,
       about: pairs.flat(),
     }
-  const slow = named((member) => member.slow)
-  if (slow.length > 0)
-    yield {
-      tone: 'warn',
-      what: `${subject(slow, 'is', 'are')} slow.`,
-      advice:
-        'Requests prefer the other members. Look for a CPU limit, swapping, an overloaded machine or a bad network link.',
-      about: slow,
-    }
-  const late = silent.filter((name) => !slow.includes(name) && !cluster.change?.joining.includes(name))
+  const late = silent
+    .filter(({ name, slow }) => !slow && !cluster.change?.joining.includes(name))
+    .map(({ name }) => name)
   if (late.length > 0)
     yield {
       tone: 'warn',
@@ -239,7 +165,8 @@ function* capacity(facts: Facts): Generator<Finding> {
 }
 
 function* errors({ history }: Pick<Facts, 'history'>, who = 'The cluster'): Generator<Finding> {
-  const recent = history.filter(({ atMs }) => atMs > (history.at(-1)?.atMs ?? 0) - RECENT_MS)
+  const sinceMs = (history.at(-1)?.atMs ?? 0) - RECENT_MS
+  const recent = history.filter(({ atMs, failed, shed }) => atMs > sinceMs && (failed ?? shed) !== undefined)
   const rate = (counter: 'failed' | 'shed'): number => sum(recent.map((sample) => sample[counter] ?? 0)) / recent.length
   if (rate('failed') > 0)
     yield {
@@ -256,31 +183,8 @@ function* errors({ history }: Pick<Facts, 'history'>, who = 'The cluster'): Gene
     }
 }
 
-function* background(facts: Facts): Generator<Finding> {
-  const { cluster, reports } = facts
-  const { change, members, replacements } = cluster
-  const away = members.filter(({ status }) => status === 'unreachable').map(({ name }) => name)
-  const blocked = waiting(facts)
-  const receiving = receivingIn(facts)
-  const wait = 'Wait for it to finish. Requests are served meanwhile.'
-  if (blocked) yield blocked
-  else if (change)
-    yield {
-      tone: beingRemoved(cluster).length > 0 ? 'warn' : 'info',
-      what: `${changeInWords(cluster)}.`,
-      advice: wait,
-      about: [...change.joining, ...change.leaving],
-    }
-  else if (receiving.length > 0)
-    yield { tone: 'info', what: `${subject(receiving, 'is', 'are')} receiving data.`, advice: wait, about: receiving }
-  for (const { member, with: other } of replacements)
-    if (!members.some(({ name }) => name === other))
-      yield {
-        tone: 'info',
-        what: `${member} is waiting for its replacement.`,
-        advice: `Start ${other} with --join.`,
-        about: [member],
-      }
+function* background({ cluster, reports }: Facts): Generator<Finding> {
+  const away = cluster.members.filter(({ status }) => status === 'unreachable').map(({ name }) => name)
   const failing = reports.find(
     ({ vitals }) => vitals?.repair.error && vitals.repair.oldestSyncMs !== null && vitals.repair.oldestSyncMs > 60_000,
   )
@@ -299,16 +203,6 @@ function* background(facts: Facts): Generator<Finding> {
       advice: 'Members hand them off by themselves.',
       about: hints.map(({ node }) => node),
     }
-  const old = members
-    .filter(({ featureLevel, version }) => featureLevel === 0 && version !== null)
-    .map(({ name }) => name)
-  if (old.length > 0)
-    yield {
-      tone: 'info',
-      what: `${subject(old, 'runs', 'run')} an older version.`,
-      advice: 'Finish the upgrade. Older members do not report their capacity, hints or traffic.',
-      about: old,
-    }
 }
 
 /** The API lists removals among the leaves. A change waits for a member that leaves, but not for one that it removes. */
@@ -317,18 +211,6 @@ export function beingRemoved({ change, members }: Cluster): string[] {
     (name) =>
       !change?.waitingFor.includes(name) && members.some((one) => one.name === name && one.status === 'unreachable'),
   )
-}
-
-export function changeInWords(cluster: Cluster): string {
-  const removed = beingRemoved(cluster)
-  const joining = cluster.change?.joining ?? []
-  const leaving = cluster.change?.leaving.filter((name) => !removed.includes(name)) ?? []
-  const parts = [
-    ...(joining.length > 0 ? [subject(joining, 'is joining', 'are joining')] : []),
-    ...(leaving.length > 0 ? [subject(leaving, 'is leaving', 'are leaving')] : []),
-    ...(removed.length > 0 ? [subject(removed, 'is being removed', 'are being removed')] : []),
-  ]
-  return parts.join(', and ') || 'Partitions are moving between members'
 }
 
 /** Caches, and values that can move to disk, fill the free memory by design, so what they can give up does not count. */

@@ -26,12 +26,14 @@ export function OverviewScreen(props: { polled: Polled; identity: Identity; isSt
           <Icon name={worst.tone} />
           <div>
             <h1 aria-live="polite">{worst.what}</h1>
-            <p>{worst.advice}</p>
+            <p>
+              {worst.advice} {worst.code && <code>{worst.code}</code>}
+            </p>
             {others.length > 0 && (
               <ul>
-                {others.map(({ tone, what, advice }) => (
+                {others.map(({ code, tone, what, advice }) => (
                   <li>
-                    <Status tone={tone} /> <strong>{what}</strong> {advice}
+                    <Status tone={tone} /> <strong>{what}</strong> {advice} {code && <code>{code}</code>}
                   </li>
                 ))}
               </ul>

@@ -7,6 +7,7 @@
 import { type BucketGeneration, parseStoredName, storedNameOf } from '../../../core/bucket-generation.ts'
 import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { isLive, type Version } from '../../../core/causality/version.ts'
+import { type Finding, finding, type MayName } from '../../../core/findings.ts'
 import type { BucketEntry, BucketTable } from '../../../core/membership/bucket-entries.ts'
 import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
 import { fitsMode } from '../../../core/mode-check.ts'
@@ -20,7 +21,7 @@ import type { BucketCatalog } from './bucket-catalog.ts'
 export const UNKNOWN_MODES = 'unknown-modes'
 /** Supplied settings are checked against this many versions. */
 const SAMPLES_MAX = 16
-/** The warning names this many buckets. */
+/** The finding names this many buckets. */
 const NAMED_MAX = 10
 
 interface UnknownMode extends BucketGeneration {
@@ -72,13 +73,23 @@ export class UnknownModes {
     return [...this.#marks.keys()].sort()
   }
 
-  get warnings(): readonly string[] {
+  /** Returns at most one finding. */
+  findings(mayName: MayName): Finding[] {
     const { buckets } = this
     if (buckets.length === 0) return []
-    const named = buckets.slice(0, NAMED_MAX).map((bucket) => JSON.stringify(bucket))
-    if (buckets.length > named.length) named.push(`and ${buckets.length - named.length} more`)
+    const named = buckets
+      .filter(mayName)
+      .slice(0, NAMED_MAX)
+      .map((bucket) => JSON.stringify(bucket))
+    const more = buckets.length > named.length ? `, and ${buckets.length - named.length} more` : ''
+    const effect =
+      named.length > 0 ? `these buckets are not served: ${named.join(', ')}${more}` : 'some buckets are not served'
     return [
-      `Damage has destroyed the bucket settings, so these buckets are not served: ${named.join(', ')}. Run ${ADVICE}.`,
+      finding(
+        'bucket-settings-lost',
+        `Damage has destroyed the bucket settings, so ${effect}.`,
+        `Run ${ADVICE}. Over HTTP, send PUT /v1/buckets/NAME with the body {"conflict":"MODE"}.`,
+      ),
     ]
   }
 

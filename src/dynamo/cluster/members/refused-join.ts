@@ -5,6 +5,7 @@
 // Such a node stops if it is empty. One that has held keys in this run only warns, because a stray peer at a reused
 // address must not take data out of service. Nothing is stored, so the next start decides anew.
 
+import { type Finding, finding } from '../../../core/findings.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import { nodeNameOf } from '../../../core/ring/hosts.ts'
 import { QuorateError } from '../../../errors.ts'
@@ -34,13 +35,17 @@ export class RefusedJoin {
     return this.#mayStop && !this.#deps.links.hasTriedSeeds
   }
 
-  get warnings(): string[] {
+  get findings(): Finding[] {
     const { self, table, links } = this.#deps
     const isOnlyNode = table()?.names.every((name) => nodeNameOf(name) === nodeNameOf(self))
     if (!isOnlyNode || links.joinRefusal === null) return []
     return [
-      `${self} is refused by the cluster that it was told to join, and serves its own. ` +
+      finding(
+        'join-refused',
+        `${self} is refused by the cluster that it was told to join, and serves its own.`,
         `To join, export its keys and move its directory aside; to stay, drop --join. ${links.joinRefusal}`,
+        [self],
+      ),
     ]
   }
 

@@ -9,7 +9,6 @@ import { optional, type Shape } from '../../../support/schemas/parts.ts'
 import {
   AcceptedLossesJson,
   ClusterJson,
-  type ClusterStatus,
   HintsJson,
   HotKeysJson,
   OverviewJson,
@@ -23,7 +22,6 @@ import {
 } from '../../../support/schemas/status.ts'
 import type { AccessControl } from '../../service/access-control.ts'
 import { checkNames } from '../../service/checks.ts'
-import type { Principal } from '../../service/requests.ts'
 import { TRAFFIC_BOUNDS } from '../../../support/telemetry/traffic.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { throwIfRejected } from '../errors/failures.ts'
@@ -57,18 +55,16 @@ export function clusterRoutes(
   ofProcess: () => ProcessMetrics,
 ): void {
   const route = jsonRoutes(app, 'cluster')
-  const withBucketWarnings = (cluster: ClusterStatus, principal: Principal): ClusterStatus => {
-    // The metrics show the names of all buckets to the `monitor` scope too.
-    const mayName = (bucket: string): boolean =>
-      access.allows(principal, 'monitor') || access.allows(principal, 'read', bucket)
-    return { ...cluster, warnings: [...cluster.warnings, ...node.status.bucketWarnings(mayName)] }
-  }
   route('GET', '/v1/cluster', {
     permission: 'authenticated',
     operationId: 'getCluster',
-    summary: 'Shows the members',
+    summary: 'Shows the members and the cluster’s health',
     answer: jsonDoc('The cluster and its members, as this node knows them.', ClusterJson),
-    handler: async ({ principal }) => withBucketWarnings(await node.status.pollCluster(), principal),
+    // The metrics show the names of all buckets to the `monitor` scope too.
+    handler: ({ principal }) =>
+      node.status.pollCluster(
+        (bucket) => access.allows(principal, 'monitor') || access.allows(principal, 'read', bucket),
+      ),
   })
   route<{ Querystring: Shape<typeof RingQuery> }>('GET', '/v1/ring', {
     permission: 'authenticated',
@@ -160,11 +156,12 @@ export function clusterRoutes(
     description:
       'Asks every reachable member, and waits at most 750 ms. Another member that is bootstrapping has the status `alive` here, and `progress.open` above 0.',
     answer: jsonDoc('One report for each member.', OverviewJson),
-    handler: async ({ principal }) => {
-      const overview = await node.status.overview()
-      const cluster = withBucketWarnings(overview.cluster, principal)
-      return { node: node.name, dev: node.devLinks !== null, latencyBounds: TRAFFIC_BOUNDS, ...overview, cluster }
-    },
+    handler: async () => ({
+      node: node.name,
+      dev: node.devLinks !== null,
+      latencyBounds: TRAFFIC_BOUNDS,
+      ...(await node.status.overview()),
+    }),
   })
 
   // A key's name may itself be a secret, as a session id is, so a token sees only the keys of buckets that it may read.

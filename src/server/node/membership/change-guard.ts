@@ -3,6 +3,7 @@
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
 // that other members are making at the same moment, and those that the change sets off.
 
+import { textOf } from '../../../core/findings.ts'
 import { type Change, isChange, type MemberRemoval } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import { sleep } from '../../../support/ports/clock.ts'
@@ -86,7 +87,7 @@ export async function guardedChange(
     await exchangeMemberTables(components, options)
     await withdraw()
   }
-  const warnings = waitsOf(components)
+  const warnings = waitsOf(components).map(textOf)
   return { type: 'ok', plan: warnings.length > 0 ? { ...plan, warnings } : plan }
 }
 

@@ -7,13 +7,14 @@ import { effectiveQuorum } from '../../../core/quorum/level.ts'
 import { keyHash, partitionOfHash } from '../../../core/ring/key-hash.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
 import { QuorateError } from '../../../errors.ts'
-import type { ClusterStatus, KeyPlacement, MemberStatus, RingStatus } from '../../../support/schemas/status.ts'
+import type { KeyPlacement, MemberStatus, RingStatus } from '../../../support/schemas/status.ts'
+import type { ClusterState } from '../api.ts'
 import type { Components } from '../components.ts'
 import type { NodeOptions } from '../options.ts'
-import { lossStatus, lossWarning } from './losses.ts'
+import { lossStatus } from './losses.ts'
 import { hostsOf } from './shared-hosts.ts'
 
-export function clusterStatus(components: Components, self: NodeOptions): ClusterStatus {
+export function clusterState(components: Components, self: NodeOptions): ClusterState {
   const { membership, featureLevels, links, reachability, bootstrap } = components
   const { table, ring } = membership
   if (!table || !ring) throw new QuorateError('cluster', 'not part of a cluster yet')
@@ -74,12 +75,6 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
     partitions: table.params.partitions,
     featureLevel: featureLevels.cluster,
     members,
-    warnings: [
-      ...losses.map(lossWarning),
-      ...components.buckets.unknownModes.warnings,
-      ...components.sharedHosts().warnings,
-      ...components.experiments.warnings,
-    ],
     ...(losses.length > 0 && { losses }),
     removals: components.removalNotices.current.filter(({ host }) => table.member(host)),
     change,

@@ -5,10 +5,12 @@
 // node reads its own vital signs and those of one other member at each check. That costs one request per check, however
 // large the cluster is.
 
+import { textOf } from '../../../core/findings.ts'
 import type { BucketEntry } from '../../../core/membership/bucket-entries.ts'
 import { fixedSettingChanged, FREE_SETTINGS } from '../../../core/membership/bucket-settings.ts'
 import type { Clock } from '../../../support/ports/clock.ts'
-import type { ClusterEvent, ClusterStatus, Vitals } from '../../../support/schemas/status.ts'
+import type { ClusterEvent, Vitals } from '../../../support/schemas/status.ts'
+import type { ClusterState } from '../api.ts'
 import type { Components } from '../components.ts'
 import { reportOf } from './overview.ts'
 
@@ -24,15 +26,15 @@ export class EventLog {
   events: readonly ClusterEvent[] = []
   readonly #parts: Components
   readonly #clock: Clock
-  readonly #status: () => ClusterStatus
-  #cluster: ClusterStatus
+  readonly #status: () => ClusterState
+  #cluster: ClusterState
   readonly #down = new Set<string>()
   readonly #removed = new Set<string>()
   readonly #traffic = new Map<string, Vitals['traffic']>()
   #alerts: { readonly member: string | null; readonly text: string; seenAtMs: number }[] = []
   #checks = 0
 
-  constructor(parts: Components, clock: Clock, status: () => ClusterStatus) {
+  constructor(parts: Components, clock: Clock, status: () => ClusterState) {
     this.#parts = parts
     this.#clock = clock
     this.#status = status
@@ -55,7 +57,7 @@ export class EventLog {
   /** Raises and clears the alerts of the cluster, of this node and of the next member in turn. */
   async check(): Promise<void> {
     const { self } = this.#parts.clusterView()
-    this.#noteAlerts(null, this.#parts.sharedHosts().warnings)
+    this.#noteAlerts(null, this.#parts.sharedHosts().findings.map(textOf))
     const others = this.#cluster.members.map(({ name }) => name).filter((name) => name !== self)
     const next = others[this.#checks % others.length]
     this.#checks++

@@ -1,6 +1,7 @@
 // Warns of the faults that a user has injected in dev mode, because a forgotten experiment looks like a broken cluster.
-// The texts do not name the node that reports them, so the same warning from several members is shown once.
+// The texts do not name the node that reports them, so the same finding from several members is shown once.
 
+import { type Finding, finding } from '../../../core/findings.ts'
 import { named } from '../../../core/name-list.ts'
 import type { DevLinks, DevRepair } from '../api.ts'
 
@@ -13,18 +14,24 @@ export class Experiments {
     this.#switches = switches
   }
 
-  get warnings(): string[] {
-    return [...repairWarnings(this.#switches.current), ...linkWarnings(this.links)]
+  get findings(): Finding[] {
+    return [...repairFindings(this.#switches.current), ...linkFindings(this.links)]
   }
 }
 
-function repairWarnings({ handoff, antiEntropy }: DevRepair): string[] {
+function repairFindings({ handoff, antiEntropy }: DevRepair): Finding[] {
   const paused = [...(handoff ? [] : ['hinted handoff']), ...(antiEntropy ? [] : ['anti-entropy'])]
   if (paused.length === 0) return []
-  return [`An experiment has paused ${named(paused)}. To resume the repairs, send PUT /v1/dev/repair with the body {}.`]
+  return [
+    finding(
+      'experiment',
+      `An experiment has paused ${named(paused)}.`,
+      'To resume the repairs, send PUT /v1/dev/repair with the body {}.',
+    ),
+  ]
 }
 
-function linkWarnings({ cut, delayMs, dropRate }: DevLinks): string[] {
+function linkFindings({ cut, delayMs, dropRate }: DevLinks): Finding[] {
   const pairs = [...new Set(cut.map((pair) => pair.toSorted().join(' ↔ ')))]
   const faults = [
     ...(pairs.length > 0 ? [`has cut the ${pairs.length === 1 ? 'link' : 'links'} ${named(pairs)}`] : []),
@@ -32,5 +39,11 @@ function linkWarnings({ cut, delayMs, dropRate }: DevLinks): string[] {
     ...(dropRate > 0 ? [`drops ${Number((100 * dropRate).toPrecision(3))}% of the messages between nodes`] : []),
   ]
   if (faults.length === 0) return []
-  return [`An experiment ${faults.join(', and ')}. To heal the links, send PUT /v1/dev/links with the body {}.`]
+  return [
+    finding(
+      'experiment',
+      `An experiment ${faults.join(', and ')}.`,
+      'To heal the links, send PUT /v1/dev/links with the body {}.',
+    ),
+  ]
 }

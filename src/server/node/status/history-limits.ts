@@ -3,6 +3,7 @@
 
 import { GENERATION_MAX } from '../../../core/bucket-generation.ts'
 import { EPOCH_MAX } from '../../../core/causality/actor.ts'
+import { ALL_BUCKETS, type Finding, finding, type MayName, textOf } from '../../../core/findings.ts'
 import { type BucketTable, REVISION_MAX } from '../../../core/membership/bucket-entries.ts'
 import { DELETED_NAMES_MAX } from '../../../dynamo/cluster/buckets/bucket-deletion.ts'
 import { MOVE_TO_NEW_BUCKET } from '../../../dynamo/cluster/buckets/bucket-registry.ts'
@@ -84,11 +85,11 @@ function highest(table: BucketTable, field: 'generation' | 'revision'): Pick<His
   return found
 }
 
-/** A warning names its bucket only if `mayName` allows that. */
-export function historyWarnings(tables: Tables, mayName: (bucket: string) => boolean): string[] {
+/** A finding names its bucket only if `mayName` allows that. */
+export function historyFindings(tables: Tables, mayName: MayName): Finding[] {
   return historyLimits(tables)
     .filter(isNear)
-    .map((limit) => warningOf(limit, mayName))
+    .map((limit) => findingOf(limit, mayName))
 }
 
 /** Returns a function to call periodically. It warns of each limit once. */
@@ -100,7 +101,7 @@ export function watchHistoryLimits(tables: Tables, warn: (warning: string) => vo
     if (digests === checkedDigests) return
     checkedDigests = digests
     for (const limit of historyLimits(tables).filter(isNear)) {
-      if (!warned.has(limit.name)) warn(warningOf(limit, () => true))
+      if (!warned.has(limit.name)) warn(textOf(findingOf(limit, ALL_BUCKETS)))
       warned.add(limit.name)
     }
   }
@@ -110,8 +111,8 @@ function isNear({ used, max }: HistoryLimit): boolean {
   return used / max >= WARNING_SHARE
 }
 
-function warningOf({ used, max, bucket, unit, advice }: HistoryLimit, mayName: (bucket: string) => boolean): string {
+function findingOf({ used, max, bucket, unit, advice }: HistoryLimit, mayName: MayName): Finding {
   let subject = 'The cluster'
   if (bucket !== undefined) subject = mayName(bucket) ? `The bucket ${JSON.stringify(bucket)}` : 'A bucket'
-  return `${subject} has used ${used} of its ${max} ${unit}. ${advice}`
+  return finding('history-limit', `${subject} has used ${used} of its ${max} ${unit}.`, advice)
 }

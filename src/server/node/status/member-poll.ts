@@ -2,12 +2,15 @@
 // are bootstrapping. A member that does not answer in time is shown as this node last saw it.
 
 import { storedNameOf } from '../../../core/bucket-generation.ts'
+import { type Finding, type MayName, type MemberFinding, shownTo } from '../../../core/findings.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
 import { QuorateError, reportIfBug } from '../../../errors.ts'
 import type { PeerLinks } from '../../../dynamo/link/links.ts'
 import type { ScriptRequest } from '../../../support/protocol/redis-messages.ts'
-import type { ClusterStatus, KeyPlacement, Progress } from '../../../support/schemas/status.ts'
+import type { KeyPlacement, Progress } from '../../../support/schemas/status.ts'
+import type { ClusterState } from '../api.ts'
 import type { Components } from '../components.ts'
+import { findingOfOlder } from './older-warnings.ts'
 import { poll } from './poll.ts'
 
 export async function progressOf(
@@ -26,18 +29,23 @@ export async function progressOf(
 export async function pollStalls(
   { links, featureLevels, membership, repairScheduler }: Components,
   budgetMs: number,
-): Promise<string[]> {
+  mayName: MayName,
+): Promise<Finding[]> {
   const members = membership.peers.filter(({ name }) => links.reachable(name) && featureLevels.supports(name, 'stalls'))
-  const replies = await Promise.all(members.map(({ name }) => poll(links, name, { type: 'stalls' }, budgetMs)))
-  return [...new Set([...repairScheduler.stalls, ...replies.flatMap((reply) => reply?.warnings ?? [])])]
+  const stallsAt = async (member: string): Promise<readonly MemberFinding[]> => {
+    const reply = await poll(links, member, { type: 'stalls' }, budgetMs)
+    return reply?.findings ?? reply?.warnings.map((warning) => findingOfOlder(member, warning)) ?? []
+  }
+  const reported = await Promise.all(members.map(({ name }) => stallsAt(name)))
+  return [...repairScheduler.stalls, ...reported.flat()].map((one) => shownTo(mayName, one))
 }
 
 /** Marks the reachable members that are bootstrapping with the public status `filling`. */
 export async function withBootstrapping(
   links: PeerLinks,
-  status: ClusterStatus,
+  status: ClusterState,
   budgetMs: number,
-): Promise<ClusterStatus> {
+): Promise<ClusterState> {
   const members = status.members.map(async (member) => {
     if (member.status !== 'alive') return member
     const reply = await poll(links, member.name, { type: 'probe', member: member.name }, budgetMs)

@@ -6,6 +6,7 @@
 
 import type { ActorName } from '../../../core/causality/clock-text.ts'
 import type { Actor } from '../../../core/causality/dot.ts'
+import { ALL_BUCKETS, type MayName, NO_BUCKET, textOf, warningsOf, worstFirst } from '../../../core/findings.ts'
 import { QuorateError } from '../../../errors.ts'
 import type {
   BucketSize,
@@ -17,23 +18,30 @@ import type {
   RingStatus,
   TransfersStatus,
 } from '../../../support/schemas/status.ts'
-import type { KeyEstimate, MembersOverview, PeerStatus, ReadinessChecks, RemainingHints, StatusApi } from '../api.ts'
+import type {
+  ClusterState,
+  KeyEstimate,
+  MembersOverview,
+  PeerStatus,
+  ReadinessChecks,
+  RemainingHints,
+  StatusApi,
+} from '../api.ts'
 import type { Components } from '../components.ts'
 import type { NodeLifecycle } from '../lifecycle.ts'
 import type { NodeOptions } from '../options.ts'
 import { awaitHints } from './bucket-hints.ts'
 import { bucketSize } from './bucket-size.ts'
-import { clusterStatus, keyPlacement, ringStatus } from './cluster-status.ts'
+import { clusterState, keyPlacement, ringStatus } from './cluster-status.ts'
 import { EventLog } from './event-log.ts'
+import { healthOf } from './health.ts'
 import { hintStatus } from './hint-status.ts'
-import { historyWarnings } from './history-limits.ts'
 import { hotKeyReport } from './hot-key-report.ts'
 import { estimateKeys } from './key-estimate.ts'
 import { pollStalls, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
 import { overviewOf } from './overview.ts'
 import { publicStats } from './public-stats.ts'
 import { FirstQuorum, whyIncomplete, whyNoQuorum } from './readiness.ts'
-import { singleCopyWarnings } from './single-copies.ts'
 import { waitsOf } from './waits.ts'
 
 const REMOVED_LISTED_MAX = 100
@@ -79,26 +87,18 @@ export class NodeStatus implements StatusApi {
     return this.#completenessPoll.join(() => whyIncomplete(components))
   }
 
-  cluster(): ClusterStatus {
-    return clusterStatus(this.#joined(), this.#options)
+  cluster(): ClusterState {
+    return clusterState(this.#joined(), this.#options)
   }
 
-  async pollCluster(): Promise<ClusterStatus> {
+  async pollCluster(mayName: MayName = NO_BUCKET): Promise<ClusterStatus> {
     const components = this.#lifecycle.requireComponents()
     const { heartbeatMs } = this.#options.timings
-    const [status, stalls] = await Promise.all([
+    const [state, stalls] = await Promise.all([
       withBootstrapping(components.links, this.cluster(), heartbeatMs),
-      pollStalls(components, heartbeatMs),
+      pollStalls(components, heartbeatMs, mayName),
     ])
-    return { ...status, warnings: [...new Set([...status.warnings, ...stalls])] }
-  }
-
-  bucketWarnings(mayName: (bucket: string) => boolean): readonly string[] {
-    const { membership, buckets } = this.#joined()
-    return [
-      ...singleCopyWarnings(membership.table?.members ?? [], buckets.configured, mayName),
-      ...historyWarnings({ membership, buckets }, mayName),
-    ]
+    return { ...state, ...healthOf(this.#joined(), state, stalls, mayName) }
   }
 
   peers(): readonly PeerStatus[] {
@@ -109,28 +109,26 @@ export class NodeStatus implements StatusApi {
   }
 
   waits(): readonly string[] {
-    return waitsOf(this.#lifecycle.requireComponents())
+    return waitsOf(this.#lifecycle.requireComponents()).map(textOf)
   }
 
   async transfers(): Promise<TransfersStatus> {
     const components = this.#joined()
     const { repairBudgetMs } = this.#options.timings
     const names = components.membership.table?.names ?? []
-    const stalls = pollStalls(components, repairBudgetMs)
+    const stalls = pollStalls(components, repairBudgetMs, ALL_BUCKETS)
     const nodes = await Promise.all(
       names.map(async (node) => ({ node, progress: await progressOf(components, node, repairBudgetMs) })),
     )
     const { change, replacements } = this.cluster()
     const removed = components.membership.table?.transitions.lastRemoved.slice(-REMOVED_LISTED_MAX) ?? []
-    return { change, replacements, removed, nodes, warnings: await stalls }
+    return { change, replacements, removed, nodes, warnings: warningsOf(worstFirst(await stalls)) }
   }
 
   overview(): Promise<MembersOverview> {
-    const own = (): Omit<MembersOverview, 'reports'> => ({
-      cluster: this.cluster(),
-      events: this.#eventLog?.events ?? [],
-    })
-    return this.#overviewPoll.join(() => overviewOf(this.#joined(), own))
+    return this.#overviewPoll.join(() =>
+      overviewOf(this.#joined(), () => ({ state: this.cluster(), events: this.#eventLog?.events ?? [] })),
+    )
   }
 
   ring(n?: number): RingStatus {

@@ -1,11 +1,13 @@
-// Collects the vital signs of every member with one peer request each. A member that is known to be unreachable is not
-// asked, and one that has just gone silent delays the report by at most `BUDGET_MS`.
+// Collects the vital signs and the findings of every member, with one peer request for each. A member that is known to
+// be unreachable is not asked, and one that has just gone silent delays the report by at most `BUDGET_MS`.
 
+import { ALL_BUCKETS } from '../../../core/findings.ts'
 import type { MemberReport, NotReadyCode, Vitals } from '../../../support/schemas/status.ts'
 import type { VitalsReply } from '../../../support/protocol/vitals-messages.ts'
-import type { MembersOverview } from '../api.ts'
+import type { ClusterState, MembersOverview } from '../api.ts'
 import type { Components } from '../components.ts'
-import { progressOf } from './member-poll.ts'
+import { healthOf } from './health.ts'
+import { pollStalls, progressOf } from './member-poll.ts'
 import { poll } from './poll.ts'
 
 const BUDGET_MS = 750
@@ -18,14 +20,33 @@ const OLDER_REASONS: readonly (readonly [RegExp, NotReadyCode])[] = [
   [/^this node's clock is \d+ ms/, 'clock-off'],
 ]
 
-/** `own` is read after the replies, so that it is the newest part of the report. */
+/**
+ * `own` is read after the replies, so that it is the newest part of the report. The report names all buckets, because it
+ * needs the `monitor` scope.
+ */
 export async function overviewOf(
   components: Components,
-  own: () => Omit<MembersOverview, 'reports'>,
+  own: () => { readonly state: ClusterState; readonly events: MembersOverview['events'] },
 ): Promise<MembersOverview> {
   const names = components.membership.table?.names ?? []
-  const reports = await Promise.all(names.map((name) => reportOf(components, name)))
-  return { ...own(), reports }
+  const [reports, stalls] = await Promise.all([
+    Promise.all(names.map((name) => reportOf(components, name))),
+    pollStalls(components, BUDGET_MS, ALL_BUCKETS),
+  ])
+  const { state, events } = own()
+  const health = healthOf(components, withRebuilding(state, reports), stalls, ALL_BUCKETS)
+  return { cluster: { ...state, ...health }, events, reports }
+}
+
+/** Outside a membership change, a member receives partitions only to rebuild them. */
+function withRebuilding(state: ClusterState, reports: readonly MemberReport[]): ClusterState {
+  if (state.change !== null) return state
+  const members = state.members.map((member) =>
+    member.status === 'alive' && reports.some(({ name, progress }) => name === member.name && progress?.open)
+      ? ({ ...member, status: 'filling' } as const)
+      : member,
+  )
+  return { ...state, members }
 }
 
 export async function reportOf(components: Components, name: string): Promise<MemberReport> {

@@ -1,6 +1,7 @@
 // Finds the partitions that have several replicas on one host, and so lose them together. The ring spreads replicas
 // over zones and knows nothing of hosts, so this happens when there are too few hosts, or too few zones.
 
+import { type Finding, finding, textOf } from '../../../core/findings.ts'
 import type { Identity } from '../../../core/membership/identity.ts'
 import { nodeNameOf } from '../../../core/ring/hosts.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
@@ -10,7 +11,7 @@ export interface SharedHosts {
   /** Summed over the replication factors in use. */
   readonly partitions: number
   /** One for each replication factor that is affected. */
-  readonly warnings: readonly string[]
+  readonly findings: readonly Finding[]
 }
 
 type Member = Pick<Identity, 'name' | 'peerAddress'>
@@ -44,9 +45,9 @@ export function sharedHosts(
   replicationFactors: readonly number[],
 ): SharedHosts {
   const hosts = hostsOf(members)
-  const warnings: string[] = []
+  const findings: Finding[] = []
   let partitions = 0
-  if (new Set(hosts.values()).size === hosts.size) return { partitions, warnings }
+  if (new Set(hosts.values()).size === hosts.size) return { partitions, findings }
   const hostCount = new Set(ring.members.map((name) => hosts.get(name))).size
   for (const n of replicationFactors) {
     const doubled = Array.from({ length: ring.partitions }, (_, partition) => {
@@ -60,13 +61,14 @@ export function sharedHosts(
     const advice =
       hostCount < ring.effectiveN(n)
         ? `Add hosts until there are ${n}. Until then, only buckets with n=${hostCount} or lower are not affected.`
-        : 'Give each host a zone of its own, with --zone or "quorate cluster set <member> --zone <host>".'
-    warnings.push(
+        : 'Give each host a zone of its own, with --zone or "quorate cluster set <member> --zone <host>". Over HTTP, send PATCH /v1/cluster/members/<member> with the body {"zone":"<host>"}.'
+    const message =
       `With n=${n}, ${doubled.length} of ${ring.partitions} partitions have several replicas on one host (${named}), ` +
-        `so losing that host can lose acknowledged writes. ${advice}`,
-    )
+      'so losing that host can lose acknowledged writes.'
+    const affected = ring.members.filter((name) => names.includes(hosts.get(name) ?? name))
+    findings.push(finding('shared-host', message, advice, affected))
   }
-  return { partitions, warnings }
+  return { partitions, findings }
 }
 
 /** Returns a function that gives the current findings. It computes them again only after a change, and logs new ones. */
@@ -75,17 +77,17 @@ export function watchSharedHosts(
   warn: (warning: string) => void,
 ): () => SharedHosts {
   let inputs: readonly unknown[] = []
-  let found: SharedHosts = { partitions: 0, warnings: [] }
+  let found: SharedHosts = { partitions: 0, findings: [] }
   return () => {
     const now = current()
     if (now === null) return found
     const [ring, members, replicationFactors] = now
     const next = [ring, members, replicationFactors.join()]
     if (next.every((input, index) => input === inputs[index])) return found
-    const before = found.warnings
+    const before = found.findings.map(textOf)
     inputs = next
     found = sharedHosts(...now)
-    for (const warning of found.warnings) if (!before.includes(warning)) warn(warning)
+    for (const warning of found.findings.map(textOf)) if (!before.includes(warning)) warn(warning)
     return found
   }
 }

@@ -1,8 +1,8 @@
-// Describes the work that this node cannot finish for lack of space, of a working disk or of a member. The texts go to
-// its log, and to the `warnings` of `/v1/cluster` and `/v1/transfers` on every member. The first sentence says what is
-// wrong, and the rest what to do.
+// Describes the work that this node cannot finish for lack of space, of a working disk or of a member. The findings go to
+// its log, and to `/v1/cluster` and `/v1/transfers` on every member.
 
 import { bucketNameOf } from '../../../core/bucket-generation.ts'
+import { type Finding, finding, type MemberFinding } from '../../../core/findings.ts'
 import { named } from '../../../core/name-list.ts'
 import type { MissingFiles } from '../../../dynamo/storage/missing-files.ts'
 import type { AntiEntropy } from '../../../dynamo/repair/anti-entropy.ts'
@@ -29,18 +29,25 @@ export function unwritableOf(member: string, { cause }: WriteObstacle): string {
   return `${member} cannot write its files and takes no writes: ${cause}`
 }
 
-function fileWarningsOf(member: string, { obstacle, recent, isRewriting }: MissingFiles): string[] {
+function fileFindingsOf(member: string, { obstacle, recent, isRewriting }: MissingFiles): Finding[] {
   const keepRunning = 'Keep it running, because its memory may have the last copy.'
   if (obstacle !== null) {
     const first = obstacle.remedy === null ? 'Run' : `${obstacle.remedy}, and the node continues. Otherwise run`
     const rescue = `"quorate backup rescue.backup --r 1", restart the node with an empty directory (and --join, if it has peers), and restore that backup if keys had no other replica.`
-    return [`${unwritableOf(member, obstacle)}. ${keepRunning} ${first} ${rescue}`]
+    return [
+      finding('disk-unwritable', `${unwritableOf(member, obstacle)}.`, `${keepRunning} ${first} ${rescue}`, [member]),
+    ]
   }
   if (recent.length === 0) return []
   const found = `${member} found ${named(recent)} missing from its data directory`
-  if (isRewriting) return [`${found}, and is writing its files again. ${keepRunning}`]
+  if (isRewriting) return [finding('files-missing', `${found}, and is writing its files again.`, keepRunning, [member])]
   return [
-    `${found}, and has written again what it still had. Exclude that directory from any clean-up of logs or old files.`,
+    finding(
+      'files-missing',
+      `${found}, and has written again what it still had.`,
+      'Exclude that directory from any clean-up of logs or old files.',
+      [member],
+    ),
   ]
 }
 
@@ -51,20 +58,33 @@ export function stallsOf(
       readonly cutoverProof: CutoverProof
       readonly options: NodeOptions
     },
-): string[] {
+): MemberFinding[] {
   const { storage, bootstrap, antiEntropy, clusterViewCache } = parts
   const clusterView = clusterViewCache.current()
   if (!clusterView) return []
   const { self, ring } = clusterView
-  const stall = (lacks: keyof typeof LACKS, purpose: string): string =>
-    `${self} has no ${LACKS[lacks].what} ${purpose}. ${LACKS[lacks].advice}`
+  const stall = (lacks: keyof typeof LACKS, purpose: string): Finding =>
+    finding('no-space', `${self} has no ${LACKS[lacks].what} ${purpose}.`, LACKS[lacks].advice, [self])
+  const stallOfBucket = (
+    lacks: keyof typeof LACKS,
+    bucket: string,
+    purpose: (name: string) => string,
+  ): MemberFinding => ({
+    ...stall(lacks, purpose('a bucket')),
+    named: { bucket, message: stall(lacks, purpose(bucket)).message },
+  })
   const stalls = (storage.values?.stalled ?? [])
     .slice(0, BUCKETS_MAX)
-    .map(({ bucket, to, lacks }) => stall(lacks, `to move the values of ${bucketNameOf(bucket)} to ${to}`))
+    .map(({ bucket, to, lacks }) =>
+      stallOfBucket(lacks, bucketNameOf(bucket), (name) => `to move the values of ${name} to ${to}`),
+    )
   for (const bucket of parts.setAside.stalled.slice(0, BUCKETS_MAX))
-    stalls.push(stall('disk', `to set aside the writes that the creation of ${bucket} left behind`))
-  if (parts.options.disk?.isHung) stalls.push(`${hungDiskOf(self)}. Check its volume, or stop the node.`)
-  if (storage.missingFiles) stalls.push(...fileWarningsOf(self, storage.missingFiles))
+    stalls.push(
+      stallOfBucket('disk', bucket, (name) => `to set aside the writes that the creation of ${name} left behind`),
+    )
+  if (parts.options.disk?.isHung)
+    stalls.push(finding('disk-hung', `${hungDiskOf(self)}.`, 'Check its volume, or stop the node.', [self]))
+  if (storage.missingFiles) stalls.push(...fileFindingsOf(self, storage.missingFiles))
   const isAnotherLeaving = clusterViewCache.table?.transitions.leaving.some((member) => member !== self)
   const { exceeded } = storage.status.capacity
   const { shortage } = antiEntropy

@@ -1,6 +1,6 @@
-// Describes the work on this node that waits for an unreachable member or for the operator. As in `stalls.ts`, the first sentence says what
-// is wrong, and the rest what to do.
+// Describes the work on this node that waits for an unreachable member or for the operator.
 
+import { type Finding, finding, type FindingCode } from '../../../core/findings.ts'
 import type { Change } from '../../../core/membership/changes.ts'
 import { named } from '../../../core/name-list.ts'
 import { pendingRemovals } from '../../../core/removal/replacements.ts'
@@ -8,25 +8,54 @@ import type { CutoverProof } from '../../../dynamo/repair/cutover-proof.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
-export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverProof: CutoverProof }): string[] {
+/** What the advice adds to the command of a removal, by whether that needs force. */
+const FORCE = {
+  no: '',
+  yes: ' with --force',
+  maybe: ', which may need --force and then loses the writes that no other member has',
+} as const
+
+interface Work {
+  readonly code: FindingCode
+  /** The subject of the finding's message. */
+  readonly name: string
+  /** The members that are held up. */
+  readonly members: readonly string[]
+}
+
+export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverProof: CutoverProof }): Finding[] {
   const { clusterViewCache, links, reachability, bootstrap, resync, buckets, membership, removedMembers } = parts
   const self = clusterViewCache.current()?.self
   if (self === undefined || !clusterViewCache.table) return []
-  const { step, participants, waitingFor } = clusterViewCache.table.transitions
+  const { step, participants, waitingFor, changes } = clusterViewCache.table.transitions
   const removals = pendingRemovals(clusterViewCache.table)
   const isConnecting = (name: string): boolean => links.lastHeardAt(name) === null && reachability.isNew(name)
-  const wait = (work: string, members: readonly string[], removal: string): string[] => {
+  const wait = (work: Work, members: readonly string[], force: keyof typeof FORCE): Finding[] => {
     const away = members.filter((name) => name !== self && !links.reachable(name) && !isConnecting(name))
     const dead = away.filter((name) => reachability.from(name) !== 'others')
     if (away.length === 0) return []
-    if (dead.length === 0)
-      return [`${work} is waiting for the link from ${self} to ${named(away)}. Repair the network between them.`]
-    const { them, one, member } =
-      dead.length === 1 ? { them: 'it', one: 'it', member: dead[0] } : { them: 'them', one: 'one', member: '<member>' }
-    const advice = `If ${one} is gone for good, run "quorate cluster remove ${member}"${removal}.`
-    return [`${work} is waiting for ${named(dead)}. Start ${them} or repair the network. ${advice}`]
+    if (dead.length === 0) {
+      const message = `${work.name} is waiting for the link from ${self} to ${named(away)}.`
+      return [
+        finding(work.code, message, 'Repair the network between them.', [...new Set([self, ...away, ...work.members])]),
+      ]
+    }
+    const [them, one] = dead.length === 1 ? ['it', 'it'] : ['them', 'one']
+    const member = nameOrPlaceholder(dead)
+    const removal = `If ${one} is gone for good, run "quorate cluster remove ${member}"${FORCE[force]}.`
+    const advice = `Start ${them} or repair the network. ${removal} ${removalByHttp(member, force !== 'no')}`
+    return [
+      finding(work.code, `${work.name} is waiting for ${named(dead)}.`, advice, [
+        ...new Set([...dead, ...work.members]),
+      ]),
+    ]
   }
-  const risky = ', which may need --force and then loses the writes that no other member has'
+  const change = (name: string): Work => ({
+    code: 'change-waiting',
+    name,
+    members: changes.map((one) => one.name),
+  })
+  const rebuild = (name: string): Work => ({ code: 'rebuild-waiting', name, members: [self] })
   const needsResync = resync.isActive && buckets.distinctSettings.some(({ durability }) => durability === 'memory')
   const forCutover = parts.cutoverProof.waitingFor
   const awaited = participants.filter((name) => waitingFor.includes(name) || forCutover.includes(name))
@@ -34,30 +63,51 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverP
   const neededRemoved = bootstrap.isActive ? removedMembers.needed : removedSuccessors
   return [
     // Before it acknowledges, a member syncs with every participant, also with one that has acknowledged.
-    ...wait('A membership change', step === 'streaming' && bootstrap.isActive ? participants : awaited, ''),
-    ...wait('A removal that could lose writes', neededRemoved, ' with --force'),
+    ...wait(change('A membership change'), step === 'streaming' && bootstrap.isActive ? participants : awaited, 'no'),
+    ...wait(change('A removal that could lose writes'), neededRemoved, 'yes'),
     ...removedMembers.inConflict.filter((name) => bootstrap.isActive && links.reachable(name)).map(describeConflict),
-    ...membership.held.refused.flatMap((change) =>
-      describeHeld(change, removals, (name) => name === self || links.reachable(name)),
+    ...membership.held.refused.flatMap((held) =>
+      describeHeld(held, removals, (name) => name === self || links.reachable(name)),
     ),
-    ...wait(`The rebuild of ${self}`, bootstrap.isWholeStorage ? participants : [], risky),
-    ...wait(`The resync of ${self}`, needsResync ? resync.awaited : [], risky),
-    ...parts.refusedJoin.warnings,
-    ...links.clones.warnings,
+    ...wait(rebuild(`The rebuild of ${self}`), bootstrap.isWholeStorage ? participants : [], 'maybe'),
+    ...wait(rebuild(`The resync of ${self}`), needsResync ? resync.awaited : [], 'maybe'),
+    ...parts.refusedJoin.findings,
+    ...links.clones.findings,
   ]
 }
 
-function describeConflict(member: string): string {
-  const advice = `Stop it and keep its directory. If the removal still waits, run "quorate cluster remove ${member}" with --force, which loses the writes that no other member has.`
-  return `A removal is waiting for ${member}, which cannot hand over its data because it has stored a conflicting change. ${advice}`
+/** The argument of a command that applies to any one of these members. */
+export function nameOrPlaceholder([first = '', ...others]: readonly string[]): string {
+  return others.length === 0 ? first : '<member>'
 }
 
-function describeHeld({ type, name }: Change, removals: readonly Change[], isUp: (name: string) => boolean): string[] {
+/** The sentence that follows the advice to run "quorate cluster remove". */
+export function removalByHttp(member: string, mentionsForce: boolean): string {
+  const body = mentionsForce ? ', with the body {"force":true} for --force' : ''
+  return `Over HTTP, send POST /v1/cluster/members/${member}/remove${body}.`
+}
+
+function describeConflict(member: string): Finding {
+  const advice = `Stop it and keep its directory. If the removal still waits, run "quorate cluster remove ${member}" with --force, which loses the writes that no other member has.`
+  return finding(
+    'change-waiting',
+    `A removal is waiting for ${member}, which cannot hand over its data because it has stored a conflicting change.`,
+    `${advice} ${removalByHttp(member, true)}`,
+    [member],
+  )
+}
+
+function describeHeld({ type, name }: Change, removals: readonly Change[], isUp: (name: string) => boolean): Finding[] {
   const removed = (removals.find((removal) => isUp(removal.name)) ?? removals[0])?.name
   if (removed === undefined) return []
   const what = type === 'join' ? `The join of ${name}` : `The new weight or zone of ${name}`
-  const why = isUp(removed)
-    ? 'which is up. Upgrade all members, and the replacement becomes a handover.'
-    : `which could lose writes. Start that member, or run "quorate cluster cancel ${removed}". If it is gone for good, run "quorate cluster remove ${removed} --force".`
-  return [`${what} is waiting, because it would carry out the pending removal of ${removed}, ${why}`]
+  const [why, advice] = isUp(removed)
+    ? ['which is up', 'Upgrade all members, and the replacement becomes a handover.']
+    : [
+        'which could lose writes',
+        `Start that member, or run "quorate cluster cancel ${removed}". If it is gone for good, run "quorate cluster remove ${removed} --force". ` +
+          `${removalByHttp(removed, true)} To cancel, send DELETE /v1/cluster/members/${removed}/replace.`,
+      ]
+  const message = `${what} is waiting, because it would carry out the pending removal of ${removed}, ${why}.`
+  return [finding('change-waiting', message, advice, [name, removed])]
 }

@@ -6,6 +6,7 @@ import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } fro
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { unquote } from '../../../support/config/units.ts'
 import type { Goal } from '../admin/change-goal.ts'
+import { noticesOf, printNotices } from '../admin/findings.ts'
 import { printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
 import { confirm, isInteractive } from '../terminal/confirm.ts'
 import { formatAge, printTable, type Cell } from '../terminal/display.ts'
@@ -158,20 +159,24 @@ async function confirmRemoval(cluster: JsonObject, io: CommandIo, name: string, 
 
 async function showStatus(io: CommandIo, cluster: JsonObject): Promise<void> {
   await showMembers(io, cluster)
-  showNotices(io, cluster)
+  printNotices(io, noticesOf(cluster))
 }
 
 /** Says at once what is pending, and shows the members when that is done. */
 async function showAtRest(context: Context): Promise<void> {
   const { node, io, cluster } = context
-  const shown = node.isJson ? [] : textsAt(cluster, 'warnings')
-  if (!node.isJson) showNotices(io, cluster)
+  const notices = node.isJson ? [] : noticesOf(cluster)
+  printNotices(io, notices)
+  const shown = notices.map(({ text }) => text)
   await follow(context, { type: 'rest' }, shown)
   const atRest = await node.lookUp('/v1/cluster', 'members')
   if (atRest === null) warn(io, `${node.origin} no longer answers, so these are the members from before the wait`)
   await present(node, io, atRest ?? cluster, async (_io, latest) => {
     await showMembers(io, latest)
-    for (const warning of textsAt(latest, 'warnings')) if (!shown.includes(warning)) warn(io, warning)
+    printNotices(
+      io,
+      noticesOf(latest).filter(({ text }) => !shown.includes(text)),
+    )
   })
   printStatus(io, DONE)
 }
@@ -204,19 +209,6 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
   )
 }
 
-function showNotices(io: CommandIo, cluster: JsonObject): void {
-  for (const warning of textsAt(cluster, 'warnings')) warn(io, warning)
-  for (const removal of objectsAt(cluster, 'removals')) printStatus(io, removalInWords(removal))
-  const pending = cluster.get('change')
-  if (pending !== null && pending !== undefined) printStatus(io, changing(jsonObject(pending)))
-  for (const replacement of objectsAt(cluster, 'replacements')) printStatus(io, replacementInWords(replacement))
-}
-
-function replacementInWords(replacement: JsonObject): string {
-  const member = textAt(replacement, 'member')
-  return `${member} will be replaced once ${textAt(replacement, 'with')} joins: start it with --join, or withdraw the request with "quorate cluster cancel ${member}"`
-}
-
 /** What becomes of a member whose replacement has been cancelled, as far as the node shows it. */
 function prospectOf(cluster: JsonObject | null, name: string): string {
   if (cluster === null) return ''
@@ -227,27 +219,9 @@ function prospectOf(cluster: JsonObject | null, name: string): string {
   return isReachable(member) ? ', and it stays a member' : ', and it stays a member, although it is unreachable'
 }
 
-function removalInWords(removal: JsonObject): string {
-  const host = textAt(removal, 'host')
-  const obstacle = textAt(removal, 'obstacle')
-  if (obstacle !== null) return `${host} cannot be removed automatically. ${obstacle}`
-  return textAt(removal, 'state') === 'removing'
-    ? `${host} is being removed automatically`
-    : `${host} will be removed automatically in ${formatAge(numberAt(removal, 'remainingMs'))}, unless it returns`
-}
-
 function linkOf(member: JsonObject): Cell {
   const isEncrypted = member.get('linkEncrypted')
   return typeof isEncrypted === 'boolean' ? (isEncrypted ? 'encrypted' : 'plain') : null
-}
-
-function changing(change: JsonObject): string {
-  const clause = (name: string, verb: string): string[] => {
-    const names = textsAt(change, name)
-    return names.length > 0 ? [`${names.join(', ')} ${names.length > 1 ? verb : `${verb}s`}`] : []
-  }
-  const what = [...clause('joining', 'join'), ...clause('leaving', 'leave')].join('; ') || 'data is moving'
-  return `${what}; waiting for ${textsAt(change, 'waitingFor').join(', ') || 'no member'}`
 }
 
 function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): CommandError {

@@ -1,9 +1,11 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { textOf } from '../../../../src/core/findings.ts'
 import { nodeNameOf, processName } from '../../../../src/core/ring/hosts.ts'
 import { partitionId } from '../../../../src/core/ring/partition.ts'
 import { Ring } from '../../../../src/core/ring/ring.ts'
 import { hostsOf, sharedHosts, watchSharedHosts } from '../../../../src/server/node/status/shared-hosts.ts'
+import { saying } from '../../../tools/cli/fake-node.ts'
 
 const Q = 64
 const PARTITIONS = Array.from({ length: Q }, (_, partition) => partitionId(partition, 3))
@@ -32,7 +34,7 @@ test('the primaries and fallbacks of a partition are one member of each host', (
       const used = [...ring.primaries(id), ...ring.fallbacks(id)].map(nodeNameOf)
       expect(used.toSorted()).toEqual(processes.map((_, host) => `h${host}`))
     }
-    expect(sharedHosts(ring, members, [1, 3])).toEqual({ partitions: 0, warnings: [] })
+    expect(sharedHosts(ring, members, [1, 3])).toEqual({ partitions: 0, findings: [] })
   }
   fc.assert(fc.property(hosts, holds), { numRuns: 25 })
 })
@@ -47,11 +49,11 @@ test('the warning counts the partitions, and says whether hosts or zones are mis
   const { ring, members } = clusterOf([2, 2, 2, 2], (host) => `z${host % 2}`)
   const doubled = PARTITIONS.filter((id) => new Set(ring.primaries(id).map(nodeNameOf)).size < 3).length
   expect(doubled).toBeGreaterThan(0)
-  expect(sharedHosts(ring, members, [3, 2, 5])).toEqual({
+  expect(sharedHosts(ring, members, [3, 2, 5])).toMatchObject({
     partitions: doubled + Q,
-    warnings: [
-      expect.stringMatching(new RegExp(`^With n=3, ${doubled} of 64 .* a zone of its own`)),
-      expect.stringMatching(/^With n=5, 64 of 64 .*\(h0, h1, h2, h3\).* Add hosts until there are 5/),
+    findings: [
+      { message: saying(`With n=3, ${doubled} of 64`), advice: saying('a zone of its own') },
+      { message: saying(/^With n=5, 64 of 64 .*\(h0, h1, h2, h3\)/), advice: saying('Add hosts until there are 5') },
     ],
   })
 })
@@ -78,5 +80,5 @@ test('a warning is logged once, also if a new bucket causes it', () => {
   expect(current().partitions).toBe(0)
   factors = [3, 4]
   expect([current().partitions, current().partitions]).toEqual([Q, Q])
-  expect(logged).toEqual(current().warnings)
+  expect(logged).toEqual(current().findings.map(textOf))
 })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../../../src/core/membership/bucket-settings.ts'
-import { singleCopyWarnings } from '../../../../src/server/node/status/single-copies.ts'
+import { singleCopyFindings } from '../../../../src/server/node/status/single-copies.ts'
 import { serve } from '../../../clients/client/served-node.ts'
 import { runCli, saying } from '../../../tools/cli/fake-node.ts'
 import { startCluster } from '../../http/in-memory-node.ts'
@@ -9,11 +9,11 @@ test('the warning needs three hosts, not three processes, and names at most twen
   const entry = { settings: { ...DEFAULT_BUCKET, n: 1 }, generation: 0, revision: 1 }
   const buckets = new Map(Array.from({ length: 23 }, (_, at) => [`b${10 + at}`, entry]))
   const on = (...hosts: number[]): string[] =>
-    singleCopyWarnings(
+    singleCopyFindings(
       hosts.map((host, at) => ({ name: `m${at}`, peerAddress: `10.0.0.${host}:${7481 + at}` })),
       buckets,
       () => true,
-    )
+    ).map(({ message }) => message)
   expect(on(1, 1, 2, 2)).toEqual([])
   expect(on(1, 1, 2, 3)).toEqual([saying(/"b29" and 3 more have .* 3 hosts/)])
 })

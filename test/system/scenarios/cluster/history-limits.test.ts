@@ -12,11 +12,13 @@ import { DELETED_NAMES_MAX } from '../../../../src/dynamo/cluster/buckets/bucket
 import { encodeTableMessage } from '../../../../src/dynamo/cluster/buckets/bucket-messages.ts'
 import { MEMBER_TABLE_BYTES_MAX } from '../../../../src/dynamo/cluster/members/table-size.ts'
 import { watchHistoryLimits } from '../../../../src/server/node/status/history-limits.ts'
+import { healthOf } from '../../../../src/server/node/status/health.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { nodeOf, Scenario } from './scenario.ts'
 
 const componentsOf = (host: Host) => host.node!.components!
-const warningsOf = (host: Host, mayName = true) => nodeOf(host).status.bucketWarnings(() => mayName)
+const warningsOf = (host: Host, mayName = true) =>
+  healthOf(componentsOf(host), nodeOf(host).status.cluster(), [], () => mayName).warnings
 const entry = (generation: number, revision = 0): BucketEntry => ({ settings: DEFAULT_BUCKET, generation, revision })
 const begin = () => Scenario.begin({ nodes: 3, limits: { partBytes: 1 << 20 } })
 

@@ -4,6 +4,7 @@
 import type { OptionsOf, OutcomeOf } from '../../../../src/dynamo/coordinator/calls.ts'
 import type { Item } from '../../../../src/core/receiver.ts'
 import type { CausalContext } from '../../../../src/core/causality/context-token.ts'
+import { warningsOf } from '../../../../src/core/findings.ts'
 import type { BucketSettings } from '../../../../src/core/membership/bucket-settings.ts'
 import type {
   DeleteOutcome,
@@ -213,6 +214,11 @@ export class Scenario {
 export function nodeOf(host: Host | undefined): NodeApi {
   if (!host?.node) throw new RangeError(`${host?.name ?? 'the host'} is not running`)
   return host.node
+}
+
+/** The texts of the findings that the host's node makes about itself. */
+export function stallsAt(host: Host): string {
+  return warningsOf(host.node!.components!.repairScheduler.stalls).join()
 }
 
 /** Overrides options for the next starts of the host's node. */

@@ -5,7 +5,7 @@ import { encodeProposal, NOTHING_PROPOSED, RELEASE } from '../../../../../src/dy
 import { PRESETS } from '../../../../../src/core/membership/bucket-settings.ts'
 import type { NodeApi } from '../../../../../src/server/node/api.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
-import { configure, KEY, nodeOf, Scenario } from '../scenario.ts'
+import { configure, KEY, nodeOf, Scenario, stallsAt } from '../scenario.ts'
 
 const BUCKET = 'kitchen'
 const ATOMIC = { conflict: 'atomic' } as const
@@ -176,7 +176,7 @@ test('a full member keeps the writes and says so, until it has room for the file
   Object.defineProperty(storage.space, 'diskRoomBytes', { value: 0, configurable: true })
   await scenario.reunite()
   await scenario.cluster.time.runFor(10_000)
-  expect(repairScheduler.stalls.join()).toContain('no disk space to set aside')
+  expect(stallsAt(r2)).toContain('no disk space to set aside the writes that the creation of a bucket left')
   Reflect.deleteProperty(storage.space, 'diskRoomBytes')
   await scenario.until(() => scenario.records(r2) === 0)
   expect([setAside(r2), repairScheduler.stalls]).toMatchObject([[{ key: KEY, text: 'v' }], []])

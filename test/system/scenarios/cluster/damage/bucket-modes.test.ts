@@ -97,6 +97,11 @@ test('without either copy, a bucket waits for settings that fit its keys', async
   await cluster.restart(first)
   const node = nodeOf(first)
   expect(node.unknownModes()).toEqual([BUCKET, 'plain'].sort())
+  const reported = async (visible: string): Promise<string> =>
+    JSON.stringify(await time.runToCompletion(node.status.pollCluster((bucket) => bucket === visible)))
+  expect(await reported('plain')).toMatch(/"bucket-settings-lost".*not served: \\"plain\\", and 1 more/)
+  expect(await reported('other')).toContain('some buckets are not served')
+  for (const visible of ['plain', 'other']) expect(await reported(visible)).not.toContain(BUCKET)
   expect([await cluster.get('a'), await cluster.delete('a')]).toEqual(['not-serving', 'not-serving'])
   expect(await time.runToCompletion(node.clearBucket(BUCKET))).toMatchObject({ type: 'not-serving' })
   expect(await time.runToCompletion(node.prepareFirstWrite('plain', 'lww', 4000))).toMatchObject({

@@ -39,9 +39,8 @@ async function rebuild(s: Scenario, ...hosts: Host[]): Promise<void> {
 async function expectEverywhere(s: Scenario, type: string): Promise<void> {
   for (const host of s.cluster.serving) {
     expect((await s.get(host)).type, host.name).toBe(type)
-    const warns = nodeOf(host)
-      .status.cluster()
-      .warnings.some((warning) => warning.includes('--accept-loss'))
+    const { warnings } = await s.cluster.time.runToCompletion(nodeOf(host).status.pollCluster())
+    const warns = warnings.some((warning) => warning.includes('--accept-loss'))
     expect(warns, host.name).toBe(type === 'value-lost')
   }
 }

@@ -3,14 +3,13 @@
 import { expect, test, vi } from 'vitest'
 import type { Change } from '../../../../../src/core/membership/changes.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
-import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
+import { BUCKET, configure, nodeOf, Scenario, stallsAt } from '../scenario.ts'
 
 const KEYS = Array.from({ length: 100 }, (_, i) => `key ${i}`)
 
 const membershipAt = (host: Host) => host.node!.components!.membership
 const changeAt = (host: Host) => membershipAt(host).table!.transitions
 const placesAt = (host: Host) => KEYS.map((key) => nodeOf(host).status.place(BUCKET, key).preferenceList)
-const warningsAt = (host: Host) => host.node!.components!.repairScheduler.stalls.join()
 
 type Step = 'streaming' | 'cutover'
 
@@ -63,7 +62,7 @@ async function begin(nodes: number, partitions = 16) {
     expect(placesAt(first)).toEqual(places)
     expect(changeAt(first).replacements).toEqual([])
     for (const host of members)
-      expect([host.fatal, warningsAt(host), host.node!.components!.losses.open]).toEqual([null, '', []])
+      expect([host.fatal, stallsAt(host), host.node!.components!.losses.open]).toEqual([null, '', []])
   }
   return { scenario, cluster, members, first, change, remove, joinUntil, untilMembers, expectKeys, expectUndone }
 }
@@ -128,7 +127,7 @@ test('a reopening waits for a member that is down, and survives the restart of a
   await scenario.kill(newcomer, members[2]!)
   await remove(newcomer, true)
   await cluster.time.runFor(10_000)
-  expect(warningsAt(first)).toContain(`waiting for ${members[2]!.name}.`)
+  expect(stallsAt(first)).toContain(`waiting for ${members[2]!.name}.`)
   await scenario.kill(first, members[1]!)
   for (const host of members) cluster.start(host)
   await scenario.until(() => members.every(({ serving }) => serving))
@@ -279,6 +278,6 @@ test('a healthy join gives no advice about members whose first link is on its wa
   cluster.start(newcomer)
   while (!newcomer.serving || cluster.isChanging) {
     await cluster.time.runFor(0.5)
-    for (const host of cluster.hosts) if (host.node?.components) expect(warningsAt(host)).toBe('')
+    for (const host of cluster.hosts) if (host.node?.components) expect(stallsAt(host)).toBe('')
   }
 })

@@ -3,7 +3,7 @@
 import { expect, test, vi } from 'vitest'
 import type { Change } from '../../../../../src/core/membership/changes.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
-import { BUCKET, configure, nodeOf, Scenario, type ScenarioOptions } from '../scenario.ts'
+import { BUCKET, configure, nodeOf, Scenario, type ScenarioOptions, stallsAt } from '../scenario.ts'
 
 const SINGLE = { n: 1, r: 1, w: 1 }
 const KEYS = Array.from({ length: 60 }, (_, i) => `key ${i}`)
@@ -66,7 +66,7 @@ test.each([
     resume()
     await cluster.time.runFor(20_000)
     expect(r0.fatal).toBe(null)
-    expect(scenario[last].node!.components!.repairScheduler.stalls.join()).toContain(`is waiting for ${r1.name}`)
+    expect(stallsAt(scenario[last])).toContain(`is waiting for ${r1.name}`)
 
     configure(r1, { featureLevel: level })
     cluster.start(r1)
@@ -113,7 +113,7 @@ test('a leave whose new replica is gone waits for a forced removal, and then han
   resume()
   await cluster.time.runFor(20_000)
   expect(changeAt(r2).waitingFor).toEqual([r0.name])
-  expect(r0.node!.components!.repairScheduler.stalls.join()).toContain(`remove ${r1.name}" with --force`)
+  expect(stallsAt(r0)).toContain(`remove ${r1.name}" with --force`)
   expect((await change(scenario, r2, { type: 'remove', name: r1.name, isForced: true })).type).toBe('ok')
   await scenario.until(() => nodeOf(r2).status.cluster().members.length === 1)
   await expectKeys(r2)

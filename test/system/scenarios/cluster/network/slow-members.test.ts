@@ -47,6 +47,8 @@ test.for([200, 500, 1000, 1500])(
     const stop = stall(s.r0, periodMs)
     expect(await reported(s, 6000)).toEqual(['', s.r0.name])
     expect(await reported(s, 15_000)).toEqual([s.r0.name])
+    const { findings } = await s.cluster.time.runToCompletion(nodeOf(s.r1).status.pollCluster())
+    expect(findings).toMatchObject([{ code: 'member-slow', members: [s.r0.name] }])
     stop()
     await s.cluster.time.runFor(8000)
     expect(await reported(s, 3000)).toEqual([''])

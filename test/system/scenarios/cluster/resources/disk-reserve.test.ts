@@ -1,6 +1,7 @@
 // Whatever writes to a small disk leaves its reserve, so that the node can restart, remove data and catch up.
 
 import { describe, expect, test } from 'vitest'
+import { ALL_BUCKETS } from '../../../../../src/core/findings.ts'
 import { encodeHash } from '../../../../../src/core/atomic/collections.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../../../../../src/simulator/machines/simulated-disk.ts'
@@ -29,7 +30,8 @@ async function begin(bucket: ScenarioOptions['bucket'], partitions = 32): Promis
 }
 
 async function untilWarned({ cluster, r1 }: Scenario, expected: RegExp): Promise<void> {
-  const warnings = async () => (await cluster.time.runToCompletion(nodeOf(r1).status.pollCluster())).warnings.join(' ')
+  const warnings = async () =>
+    (await cluster.time.runToCompletion(nodeOf(r1).status.pollCluster(ALL_BUCKETS))).warnings.join(' ')
   for (let second = 0; second < 30 && !expected.test(await warnings()); second++) await cluster.time.runFor(1000)
   expect(await warnings()).toMatch(expected)
 }

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from '../atomic/atomic-helpers.ts'
-import { nodeOf, Scenario, type ScenarioOptions } from '../scenario.ts'
+import { nodeOf, Scenario, type ScenarioOptions, stallsAt } from '../scenario.ts'
 
 const BUDGET = 100_000
 const VALUE = 'v'.repeat(2000)
@@ -96,7 +96,7 @@ describe.each(['membership change', 'rebuild'] as const)('a %s that does not fit
     for (const key of KEYS.slice(0, 30)) {
       await scenario.write(r1, VALUE, { bucket: 'cache' }, key)
       await cluster.time.runFor(100)
-      expect(small.node!.components!.repairScheduler.stalls.join()).toContain('has no memory')
+      expect(stallsAt(small)).toContain('has no memory')
     }
     expectWithinBudget(small)
   })

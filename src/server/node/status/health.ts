@@ -1,0 +1,36 @@
+// Judges the cluster's health. `GET /v1/cluster`, `quorate cluster` and the console all show these findings.
+//
+// A rule that needs only this node's state is listed here. One that only the affected member can apply belongs in
+// `stalls.ts`, whose findings every member collects.
+
+import { type Finding, type MayName, warningsOf, worstFirst } from '../../../core/findings.ts'
+import type { ClusterStatus } from '../../../support/schemas/status.ts'
+import type { ClusterState } from '../api.ts'
+import type { Components } from '../components.ts'
+import { changeFindings } from './change-findings.ts'
+import { historyFindings } from './history-limits.ts'
+import { lossFinding } from './losses.ts'
+import { memberFindings } from './member-findings.ts'
+import { singleCopyFindings } from './single-copies.ts'
+
+/** `stalls` are the findings that the members have reported, already limited to what `mayName` allows. */
+export function healthOf(
+  components: Components,
+  state: ClusterState,
+  stalls: readonly Finding[],
+  mayName: MayName,
+): Pick<ClusterStatus, 'findings' | 'warnings'> {
+  const { buckets, experiments } = components
+  const findings = worstFirst([
+    ...memberFindings(state, components.clusterView(), buckets.replicationFactors),
+    ...changeFindings(state),
+    ...(state.losses ?? []).map(lossFinding),
+    ...buckets.unknownModes.findings(mayName),
+    ...components.sharedHosts().findings,
+    ...singleCopyFindings(state.members, buckets.configured, mayName),
+    ...historyFindings(components, mayName),
+    ...experiments.findings,
+    ...stalls,
+  ])
+  return { findings, warnings: warningsOf(findings) }
+}

@@ -1,0 +1,126 @@
+// The findings about members that are unreachable, slow or outdated, and about the quorums that this costs.
+//
+// A coordinator counts only the replicas that it reaches itself, so a member that only the others reach is missing from
+// the quorums of this node too.
+
+import { type Finding, finding } from '../../../core/findings.ts'
+import { named, subject } from '../../../core/name-list.ts'
+import { partitionId } from '../../../core/ring/partition.ts'
+import type { Ring } from '../../../core/ring/ring.ts'
+import type { MemberStatus } from '../../../support/schemas/status.ts'
+import type { ClusterState } from '../api.ts'
+import { beingRemoved } from './change-findings.ts'
+import { nameOrPlaceholder, removalByHttp } from './waits.ts'
+
+interface View {
+  readonly self: string
+  readonly ring: Ring
+}
+
+/** The partitions of one replication factor that have no majority, and the unreachable replicas of those. */
+interface Shortfall {
+  readonly n: number
+  readonly partitions: number
+  readonly missing: ReadonlySet<string>
+}
+
+export function* memberFindings(state: ClusterState, view: View, factors: readonly number[]): Generator<Finding> {
+  const names = (test: (member: MemberStatus) => boolean): string[] =>
+    state.members.filter(test).map(({ name }) => name)
+  const away = names(({ status }) => status === 'unreachable')
+  const cutOff = names(({ status, reachableFrom }) => status === 'unreachable' && reachableFrom === 'others')
+  const removed = beingRemoved(state)
+  const down = away.filter((name) => !cutOff.includes(name) && !removed.includes(name))
+  const filling = names(({ status }) => status === 'filling')
+
+  const shortfalls = away.length === 0 ? [] : factors.flatMap((n) => shortfallOf(view.ring, n, away, filling))
+  const missing = away.filter((name) => shortfalls.some((one) => one.missing.has(name)))
+  if (missing.length > 0) {
+    const counts = shortfalls
+      .toSorted((a, b) => b.n - a.n)
+      .map(({ n, partitions }) => `${partitions} of ${state.partitions} partitions with n=${n}`)
+    const rebuilding = filling.length > 0 ? ` while ${subject(filling, 'is', 'are')} rebuilding` : ''
+    const message = `${subject(missing, 'is', 'are')} unreachable from ${view.self}${rebuilding}, so there is no quorum for ${named(counts)}.`
+    const effect = 'Strict and atomic requests for their keys fail, and others can fail or miss earlier writes.'
+    const advice = quorumAdvice(view.self, state.members.length, {
+      down: down.filter((name) => missing.includes(name)),
+      cutOff: cutOff.filter((name) => missing.includes(name)),
+    })
+    yield finding('no-quorum', message, `${effect} ${advice}`, missing)
+  }
+
+  const spared = down.filter((name) => !missing.includes(name))
+  if (spared.length > 0) {
+    const [them, one] = spared.length === 1 ? ['it', 'it'] : ['them', 'one']
+    const member = nameOrPlaceholder(spared)
+    const quorums = missing.length === 0 ? ', but every partition still has a majority' : ''
+    yield finding(
+      'member-unreachable',
+      `${subject(spared, 'is', 'are')} unreachable${quorums}.`,
+      `Start ${them} or repair the network. If ${one} is gone for good, run "quorate cluster remove ${member}". ${removalByHttp(member, false)}`,
+      spared,
+    )
+  }
+
+  if (cutOff.length > 0) {
+    const links = cutOff.map((name) => [view.self, name].sort().join(' ↔ '))
+    yield finding(
+      'link-down',
+      `The ${links.length === 1 ? 'link' : 'links'} ${subject(links, 'is', 'are')} down, although both ends are running.`,
+      'Check the firewall and the routes between their peer ports. Do not remove these members.',
+      [view.self, ...cutOff],
+    )
+  }
+
+  const slow = names((member) => member.slow)
+  if (slow.length > 0)
+    yield finding(
+      'member-slow',
+      `${subject(slow, 'is', 'are')} slow.`,
+      'Requests prefer the other members. Look for a CPU limit, swapping, an overloaded machine or a bad network link.',
+      slow,
+    )
+
+  const old = names(({ featureLevel, version }) => featureLevel === 0 && version !== null)
+  if (old.length > 0)
+    yield finding(
+      'older-version',
+      `${subject(old, 'runs', 'run')} an older version.`,
+      'Finish the upgrade. Older members do not report their capacity, hints or traffic.',
+      old,
+    )
+}
+
+/** A rebuilding replica does not count for reads, and stays incomplete while another replica is unreachable. */
+function shortfallOf(ring: Ring, n: number, away: readonly string[], filling: readonly string[]): Shortfall[] {
+  const missing = new Set<string>()
+  let partitions = 0
+  for (let partition = 0; partition < ring.partitions; partition++) {
+    const { readers } = ring.quorumsOf(partitionId(partition, n))
+    const unreachable = readers.filter((name) => away.includes(name))
+    const complete = readers.filter((name) => !away.includes(name) && !filling.includes(name))
+    if (unreachable.length === 0 || 2 * complete.length > readers.length) continue
+    partitions++
+    for (const name of unreachable) missing.add(name)
+  }
+  return partitions > 0 ? [{ n, partitions, missing }] : []
+}
+
+function quorumAdvice(
+  self: string,
+  memberCount: number,
+  { down, cutOff }: Readonly<Record<'down' | 'cutOff', readonly string[]>>,
+): string {
+  if (down.length === 0)
+    return cutOff.length > 0
+      ? `Other members reach ${named(cutOff)}, so send requests through those, and repair the network.`
+      : 'Wait for the removal to finish.'
+  // Seen from a minority, the others look dead while they may be serving. Removing them would split the cluster.
+  const doubt =
+    2 * down.length >= memberCount ? `${self} may be the one that is cut off, so ask another member too. ` : ''
+  const member = nameOrPlaceholder(down)
+  return (
+    `${doubt}Start ${named(down)} or repair the network. Only if ${down.length === 1 ? 'it' : 'one'} is gone for good, ` +
+    `run "quorate cluster remove ${member} --force", which loses the writes that no other member has. ${removalByHttp(member, true)}`
+  )
+}

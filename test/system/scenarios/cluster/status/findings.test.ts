@@ -1,0 +1,89 @@
+// The findings of `GET /v1/cluster`, and the same ones in the overview that the console shows.
+
+import { expect, test } from 'vitest'
+import { ALL_BUCKETS, type Finding, type MayName, NO_BUCKET } from '../../../../../src/core/findings.ts'
+import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
+import type { ClusterStatus } from '../../../../../src/support/schemas/status.ts'
+import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
+
+function statusAt({ cluster }: Scenario, host: Host, mayName: MayName = ALL_BUCKETS): Promise<ClusterStatus> {
+  return cluster.time.runToCompletion(nodeOf(host).status.pollCluster(mayName))
+}
+
+async function findingsAt(s: Scenario, host: Host): Promise<readonly Finding[]> {
+  const { findings } = await statusAt(s, host)
+  const overview = await s.cluster.time.runToCompletion(nodeOf(host).status.overview())
+  expect(overview.cluster.findings).toEqual(findings)
+  return findings
+}
+
+async function codesAt(s: Scenario, host: Host): Promise<string[]> {
+  return (await findingsAt(s, host)).map(({ code }) => code)
+}
+
+test('one dead member of three is a finding, and two are critical and a warning too', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2 } = s
+  expect(await findingsAt(s, r0)).toEqual([])
+  await s.kill(r2)
+  expect(await findingsAt(s, r0)).toMatchObject([
+    { code: 'member-unreachable', severity: 'warning', members: [r2.name] },
+  ])
+  expect((await statusAt(s, r0)).warnings).toEqual([])
+  await s.kill(r1)
+  expect(await findingsAt(s, r0)).toMatchObject([{ code: 'no-quorum', severity: 'critical', members: { length: 2 } }])
+  expect((await statusAt(s, r0)).warnings).toEqual([
+    expect.stringMatching(/no quorum for 8 of 8 partitions with n=3\..* may be the one that is cut off/),
+  ])
+  await s.restart(r1, r2)
+  expect(await findingsAt(s, r0)).toEqual([])
+})
+
+test.each([1, 2])('one dead member costs some keys with n=%i their quorum', async (n) => {
+  const s = await Scenario.begin({ nodes: 3, bucket: { n } })
+  await s.kill(s.r2)
+  const [worst] = await findingsAt(s, s.r0)
+  expect([worst?.code, worst?.members]).toEqual(['no-quorum', [s.r2.name]])
+  expect(worst?.message).toMatch(new RegExp(`for \\d of 8 partitions with n=${n}\\.$`))
+})
+
+test('a rebuilding member does not count for a quorum', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await s.write(s.r0, 'tea')
+  await s.kill(s.r1, s.r2)
+  s.r1.disk.wipe()
+  await s.restartAlone(s.r1)
+  await s.cluster.time.runFor(10_000)
+  expect((await s.get(s.r0, { strict: true })).type).not.toBe('found')
+  expect(await codesAt(s, s.r0)).toEqual(['no-quorum', 'rebuild-waiting', 'rebuild-running'])
+})
+
+test('a member that others reach is not to be removed', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  s.cluster.network.cut(s.r0.name, s.r1.name)
+  s.cluster.network.cut(s.r1.name, s.r0.name)
+  await s.cluster.time.runFor(10_000)
+  expect(await findingsAt(s, s.r0)).toMatchObject([{ code: 'link-down', members: [s.r0.name, s.r1.name] }])
+})
+
+test.for<[string, 'asker' | 'stalled' | null, string, boolean]>([
+  ['between current members', null, 'no-space', true],
+  ['from an older member', 'stalled', 'older-member-warning', false],
+  ['to an older member', 'asker', 'older-member-warning', false],
+])('a stall reaches no reader with a name that it may not see, %s', async ([, older, code, isNamed]) => {
+  const s = await Scenario.begin({ nodes: 3 })
+  const hosts = { asker: s.r0, stalled: s.r1 }
+  if (older !== null) {
+    await s.kill(hosts[older])
+    configure(hosts[older], { featureLevel: 7 })
+    await s.restart(hosts[older])
+  }
+  Object.defineProperty(hosts.stalled.node!.components!.setAside, 'stalled', { value: [BUCKET] })
+  for (const host of Object.values(hosts)) {
+    const hidden = await statusAt(s, host, NO_BUCKET)
+    expect(hidden.warnings).toEqual([expect.stringContaining('the creation of a bucket left')])
+    expect(JSON.stringify(hidden)).not.toContain(BUCKET)
+  }
+  const [found] = await findingsAt(s, hosts.asker)
+  expect([found?.code, found?.members, found?.message.includes(BUCKET)]).toEqual([code, [s.r1.name], isNamed])
+})
