@@ -43,7 +43,7 @@ export function MemberPage({ polled, identity, name }: { polled: Polled; identit
           {findingsAbout(polled, name, history).map(({ code, tone, what, advice }) => (
             <li>
               <Notice tone={tone}>
-                <strong>{what}</strong> {advice} {code && <code>{code}</code>}
+                <strong>{what}</strong> {advice} {code && <code>[{code}]</code>}
               </Notice>
             </li>
           ))}

@@ -27,13 +27,13 @@ export function OverviewScreen(props: { polled: Polled; identity: Identity; isSt
           <div>
             <h1 aria-live="polite">{worst.what}</h1>
             <p>
-              {worst.advice} {worst.code && <code>{worst.code}</code>}
+              {worst.advice} {worst.code && <code>[{worst.code}]</code>}
             </p>
             {others.length > 0 && (
               <ul>
                 {others.map(({ code, tone, what, advice }) => (
                   <li>
-                    <Status tone={tone} /> <strong>{what}</strong> {advice} {code && <code>{code}</code>}
+                    <Status tone={tone} /> <strong>{what}</strong> {advice} {code && <code>[{code}]</code>}
                   </li>
                 ))}
               </ul>

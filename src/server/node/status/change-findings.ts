@@ -7,7 +7,7 @@ import type { Removal } from '../../../support/schemas/status.ts'
 import type { ClusterState } from '../api.ts'
 import { removalByHttp } from './waits.ts'
 
-const FOLLOW = 'Requests are served meanwhile. Follow the progress with "quorate cluster --wait" or GET /v1/transfers.'
+const FOLLOW = 'Follow the progress with "quorate cluster --wait" or GET /v1/transfers.'
 
 export function* changeFindings(state: ClusterState): Generator<Finding> {
   const { change, members, removals, replacements } = state

@@ -114,13 +114,14 @@ function quorumAdvice(
   if (down.length === 0)
     return cutOff.length > 0
       ? `Other members reach ${named(cutOff)}, so send requests through those, and repair the network.`
-      : 'Wait for the removal to finish.'
+      : 'The quorum returns when the removal has finished.'
   // Seen from a minority, the others look dead while they may be serving. Removing them would split the cluster.
   const doubt =
     2 * down.length >= memberCount ? `${self} may be the one that is cut off, so ask another member too. ` : ''
   const member = nameOrPlaceholder(down)
+  const removal = down.length === 1 ? 'it is gone for good, run' : 'they are gone for good, remove each with'
   return (
-    `${doubt}Start ${named(down)} or repair the network. Only if ${down.length === 1 ? 'it' : 'one'} is gone for good, ` +
-    `run "quorate cluster remove ${member} --force", which loses the writes that no other member has. ${removalByHttp(member, true)}`
+    `${doubt}Start ${named(down)} or repair the network. Only if ${removal} ` +
+    `"quorate cluster remove ${member} --force", which loses the writes that no other member has. ${removalByHttp(member, true)}`
   )
 }

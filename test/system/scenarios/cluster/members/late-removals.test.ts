@@ -112,7 +112,7 @@ test('a removal warns if the member that it needs has agreed on the change witho
   await scenario.reunite()
   await cluster.time.runFor(3000)
   expect(await warningsAt(scenario, r0)).toContainEqual(
-    expect.stringMatching(/cannot hand over its data.*no other member has\.$/),
+    expect.stringMatching(/cannot hand over its data.*no other member has\. Over HTTP.* for --force\.$/),
   )
   await scenario.kill(r2)
   await request(scenario, r0, { ...removalOf(r2), isForced: true })

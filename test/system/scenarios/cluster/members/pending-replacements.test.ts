@@ -289,7 +289,10 @@ test.each(['returns', 'is removed by force'])(
     await cluster.time.runToCompletion(r1.node!.components!.membership.propose(removal))
     await cluster.time.runFor(10_000)
     const { warnings } = await cluster.time.runToCompletion(nodeOf(r0).status.pollCluster())
-    expect(warnings).toEqual([expect.stringContaining(`A removal that could lose writes is waiting for ${r2.name}.`)])
+    expect(warnings).toEqual([
+      expect.stringMatching(/no quorum .* with n=1/),
+      expect.stringContaining(`A removal that could lose writes is waiting for ${r2.name}.`),
+    ])
 
     // With another weight, the member has a table of its own, which the others must take over.
     configure(r2, { weight: 2 })
