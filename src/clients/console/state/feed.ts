@@ -70,7 +70,7 @@ export function useFeed(identity: Identity): Loaded<Polled> {
       throw error
     })
 
-  // A poll costs the node one peer request for each member, so a larger cluster is polled less often.
+  // A poll costs the node two peer requests for each member, so a larger cluster is polled less often.
   return useLoad(loadOrKeep, [isMonitored], (polled) => ((polled?.cluster.members.length ?? 0) > 8 ? 2000 : 1000))
 }
 

@@ -12,6 +12,7 @@ import { historyFindings } from './history-limits.ts'
 import { lossFinding } from './losses.ts'
 import { memberFindings } from './member-findings.ts'
 import { singleCopyFindings } from './single-copies.ts'
+import { isConnecting } from './waits.ts'
 
 /** `stalls` are the findings that the members have reported, already limited to what `mayName` allows. */
 export function healthOf(
@@ -21,8 +22,14 @@ export function healthOf(
   mayName: MayName,
 ): Pick<ClusterStatus, 'findings' | 'warnings'> {
   const { buckets, experiments } = components
+  const { self, ring } = components.clusterView()
   const findings = worstFirst([
-    ...memberFindings(state, components.clusterView(), buckets.replicationFactors),
+    ...memberFindings(state, {
+      self,
+      ring,
+      factors: buckets.replicationFactors,
+      isConnecting: (name) => isConnecting(components, name),
+    }),
     ...changeFindings(state),
     ...(state.losses ?? []).map(lossFinding),
     ...buckets.unknownModes.findings(mayName),

@@ -10,11 +10,14 @@ import type { Ring } from '../../../core/ring/ring.ts'
 import type { MemberStatus } from '../../../support/schemas/status.ts'
 import type { ClusterState } from '../api.ts'
 import { beingRemoved } from './change-findings.ts'
-import { nameOrPlaceholder, removalByHttp } from './waits.ts'
+import { adviceOnDead } from './waits.ts'
 
 interface View {
   readonly self: string
   readonly ring: Ring
+  /** The replication factors in use. */
+  readonly factors: readonly number[]
+  readonly isConnecting: (member: string) => boolean
 }
 
 /** The partitions of one replication factor that have no majority, and the unreachable replicas of those. */
@@ -24,7 +27,7 @@ interface Shortfall {
   readonly missing: ReadonlySet<string>
 }
 
-export function* memberFindings(state: ClusterState, view: View, factors: readonly number[]): Generator<Finding> {
+export function* memberFindings(state: ClusterState, view: View): Generator<Finding> {
   const names = (test: (member: MemberStatus) => boolean): string[] =>
     state.members.filter(test).map(({ name }) => name)
   const away = names(({ status }) => status === 'unreachable')
@@ -33,7 +36,7 @@ export function* memberFindings(state: ClusterState, view: View, factors: readon
   const down = away.filter((name) => !cutOff.includes(name) && !removed.includes(name))
   const filling = names(({ status }) => status === 'filling')
 
-  const shortfalls = away.length === 0 ? [] : factors.flatMap((n) => shortfallOf(view.ring, n, away, filling))
+  const shortfalls = away.length === 0 ? [] : view.factors.flatMap((n) => shortfallOf(view.ring, n, away, filling))
   const missing = away.filter((name) => shortfalls.some((one) => one.missing.has(name)))
   if (missing.length > 0) {
     const counts = shortfalls
@@ -42,7 +45,7 @@ export function* memberFindings(state: ClusterState, view: View, factors: readon
     const rebuilding = filling.length > 0 ? ` while ${subject(filling, 'is', 'are')} rebuilding` : ''
     const message = `${subject(missing, 'is', 'are')} unreachable from ${view.self}${rebuilding}, so there is no quorum for ${named(counts)}.`
     const effect = 'Strict and atomic requests for their keys fail, and others can fail or miss earlier writes.'
-    const advice = quorumAdvice(view.self, state.members.length, {
+    const advice = quorumAdvice(view, state.members.length, {
       down: down.filter((name) => missing.includes(name)),
       cutOff: cutOff.filter((name) => missing.includes(name)),
     })
@@ -51,13 +54,11 @@ export function* memberFindings(state: ClusterState, view: View, factors: readon
 
   const spared = down.filter((name) => !missing.includes(name))
   if (spared.length > 0) {
-    const [them, one] = spared.length === 1 ? ['it', 'it'] : ['them', 'one']
-    const member = nameOrPlaceholder(spared)
     const quorums = missing.length === 0 ? ', but every partition still has a majority' : ''
     yield finding(
       'member-unreachable',
       `${subject(spared, 'is', 'are')} unreachable${quorums}.`,
-      `Start ${them} or repair the network. If ${one} is gone for good, run "quorate cluster remove ${member}". ${removalByHttp(member, false)}`,
+      adviceIfConnecting(view, spared) ?? adviceOnDead(spared, 'no'),
       spared,
     )
   }
@@ -107,7 +108,7 @@ function shortfallOf(ring: Ring, n: number, away: readonly string[], filling: re
 }
 
 function quorumAdvice(
-  self: string,
+  view: View,
   memberCount: number,
   { down, cutOff }: Readonly<Record<'down' | 'cutOff', readonly string[]>>,
 ): string {
@@ -117,11 +118,14 @@ function quorumAdvice(
       : 'The quorum returns when the removal has finished.'
   // Seen from a minority, the others look dead while they may be serving. Removing them would split the cluster.
   const doubt =
-    2 * down.length >= memberCount ? `${self} may be the one that is cut off, so ask another member too. ` : ''
-  const member = nameOrPlaceholder(down)
-  const removal = down.length === 1 ? 'it is gone for good, run' : 'they are gone for good, remove each with'
-  return (
-    `${doubt}Start ${named(down)} or repair the network. Only if ${removal} ` +
-    `"quorate cluster remove ${member} --force", which loses the writes that no other member has. ${removalByHttp(member, true)}`
-  )
+    2 * down.length >= memberCount
+      ? `${view.self} may be the one that is cut off, so ask another member too before you remove any. `
+      : ''
+  return adviceIfConnecting(view, down) ?? `${doubt}${adviceOnDead(down, 'maybe')}`
+}
+
+/** Nobody should be told to remove a member that this node has had no time to reach. */
+function adviceIfConnecting({ self, isConnecting }: View, down: readonly string[]): string | null {
+  const connecting = down.filter(isConnecting)
+  return connecting.length > 0 ? `${self} is still connecting to ${named(connecting)}, so ask again in a moment.` : null
 }

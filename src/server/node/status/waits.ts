@@ -29,9 +29,8 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverP
   if (self === undefined || !clusterViewCache.table) return []
   const { step, participants, waitingFor, changes } = clusterViewCache.table.transitions
   const removals = pendingRemovals(clusterViewCache.table)
-  const isConnecting = (name: string): boolean => links.lastHeardAt(name) === null && reachability.isNew(name)
   const wait = (work: Work, members: readonly string[], force: keyof typeof FORCE): Finding[] => {
-    const away = members.filter((name) => name !== self && !links.reachable(name) && !isConnecting(name))
+    const away = members.filter((name) => name !== self && !links.reachable(name) && !isConnecting(parts, name))
     const dead = away.filter((name) => reachability.from(name) !== 'others')
     if (away.length === 0) return []
     if (dead.length === 0) {
@@ -40,10 +39,7 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverP
         finding(work.code, message, 'Repair the network between them.', [...new Set([self, ...away, ...work.members])]),
       ]
     }
-    const [them, one] = dead.length === 1 ? ['it', 'it'] : ['them', 'one']
-    const member = nameOrPlaceholder(dead)
-    const removal = `If ${one} is gone for good, run "quorate cluster remove ${member}"${FORCE[force]}.`
-    const advice = `Start ${them} or repair the network. ${removal} ${removalByHttp(member, force !== 'no')}`
+    const advice = adviceOnDead(dead, force)
     return [
       finding(work.code, `${work.name} is waiting for ${named(dead)}.`, advice, [
         ...new Set([...dead, ...work.members]),
@@ -76,9 +72,18 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverP
   ]
 }
 
-/** The argument of a command that applies to any one of these members. */
-export function nameOrPlaceholder([first = '', ...others]: readonly string[]): string {
-  return others.length === 0 ? first : '<member>'
+/** Whether the member's first link may still be connecting, as just after this node has started. */
+export function isConnecting(
+  { links, reachability }: Pick<ControlPlane, 'links' | 'reachability'>,
+  name: string,
+): boolean {
+  return links.lastHeardAt(name) === null && reachability.isNew(name)
+}
+
+export function adviceOnDead(dead: readonly string[], force: keyof typeof FORCE): string {
+  const [them, one, member] = dead.length === 1 ? ['it', 'it', dead.join()] : ['them', 'one', '<member>']
+  const removal = `If ${one} is gone for good, run "quorate cluster remove ${member}"${FORCE[force]}.`
+  return `Start ${them} or repair the network. ${removal} ${removalByHttp(member, force !== 'no')}`
 }
 
 /** The sentence that follows the advice to run "quorate cluster remove". */

@@ -39,6 +39,17 @@ test('one dead member of three is a finding, and two are critical and a warning 
   expect(await findingsAt(s, r0)).toEqual([])
 })
 
+test('a node that has just started advises no removal of the members that it has yet to reach', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await s.kill(s.r0, s.r1, s.r2)
+  s.cluster.start(s.r0)
+  await s.until(() => Boolean(s.r0.node?.components?.membership.table))
+  const adviceAt = async (): Promise<string | undefined> => (await statusAt(s, s.r0)).findings[0]?.advice
+  expect(await adviceAt()).toMatch(/still connecting .* in a moment\.$/)
+  await s.cluster.time.runFor(10_000)
+  expect(await adviceAt()).toContain('quorate cluster remove')
+})
+
 test.each([1, 2])('one dead member costs some keys with n=%i their quorum', async (n) => {
   const s = await Scenario.begin({ nodes: 3, bucket: { n } })
   await s.kill(s.r2)
