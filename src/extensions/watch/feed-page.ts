@@ -26,7 +26,7 @@ import type {
 } from '../../support/protocol/watch-messages.ts'
 import { advance, type FeedCursor, type Progress } from './feed-cursor.ts'
 import type { ClocksVersion, ClockTable, ReplicaClocks } from './replica-clocks.ts'
-import type { WorkPool } from './work-pool.ts'
+import type { Semaphore } from '../../support/semaphore.ts'
 
 export interface FeedPageDeps {
   readonly clock: Clock
@@ -38,7 +38,7 @@ export interface FeedPageDeps {
   /** A power of two that no value on this node exceeds. */
   readonly largestValueBytes: () => number
   /** Bounds the bytes that all pages of this node are reading. */
-  readonly reads: WorkPool
+  readonly reads: Semaphore
 }
 
 export interface PageQuery {
@@ -356,7 +356,11 @@ export class FeedPage {
     const { limit, timeoutMs } = this.#query
     const bytes = Math.min(keys, limit) * Math.max(READ_BYTES_MIN, this.#deps.largestValueBytes())
     // A page that holds values does not wait, because nothing would bound the memory of the waiting pages.
-    return this.#deps.reads.reserve(Math.min(bytes, PAGE_BYTES_MAX), this.isEmpty ? timeoutMs / 2 : 0)
+    return this.#deps.reads.reserveWithin(
+      Math.min(bytes, PAGE_BYTES_MAX),
+      this.isEmpty ? timeoutMs / 2 : 0,
+      this.#deps.clock,
+    )
   }
 
   /** How many keys to read next: as many as are likely to fill the page, within the limits of a group. */

@@ -8,7 +8,7 @@
 import type { FeedCursor } from './feed-cursor.ts'
 import { type Comparison, FeedPage, type FeedPageDeps, PAGE_BYTES_MAX, type PageQuery } from './feed-page.ts'
 import { SharedCalls } from './shared-calls.ts'
-import { WorkPool } from './work-pool.ts'
+import { Semaphore } from '../../support/semaphore.ts'
 
 export const SCANNING_PAGES_MAX = 4
 /** The most bytes that all pages read at once. Scanning pages can use only half of it. */
@@ -16,13 +16,13 @@ const READING_BYTES_MAX = 2 * SCANNING_PAGES_MAX * PAGE_BYTES_MAX
 
 export class FeedPages {
   readonly #deps: FeedPageDeps
-  readonly #scans: WorkPool
+  readonly #scans: Semaphore
   readonly #calls = new WeakMap<FeedCursor, SharedCalls<FeedPage | 'overloaded'>>()
   readonly #comparisons = new WeakMap<FeedCursor, Comparison>()
 
   constructor(deps: Omit<FeedPageDeps, 'reads'>) {
-    this.#deps = { ...deps, reads: new WorkPool(deps.clock, READING_BYTES_MAX) }
-    this.#scans = new WorkPool(deps.clock, SCANNING_PAGES_MAX)
+    this.#deps = { ...deps, reads: new Semaphore(READING_BYTES_MAX) }
+    this.#scans = new Semaphore(SCANNING_PAGES_MAX)
   }
 
   /**
@@ -39,7 +39,7 @@ export class FeedPages {
     const givesUpAt = clock.monotonic() + timeoutMs / 2
     // Equal pages run one after another, so that more consumers share each.
     return calls.runDeferred(name, timeoutMs / 4, async (begin) => {
-      using turn = await this.#scans.reserve(1, Math.max(0, givesUpAt - clock.monotonic()))
+      using turn = await this.#scans.reserveWithin(1, Math.max(0, givesUpAt - clock.monotonic()), this.#deps.clock)
       begin()
       return turn === null ? 'overloaded' : await this.#fill(cursor, query)
     })

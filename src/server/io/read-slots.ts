@@ -2,23 +2,17 @@
 // would otherwise wait behind every slow read of a value file. Reads beyond their share wait here, in order of arrival;
 // the storage limits how many there are.
 
+import { Semaphore } from '../../support/semaphore.ts'
+
 const LIBUV_THREADS_DEFAULT = 4
 /** The other threads are kept for writes. The pool is not enlarged for them, because that makes every write cost more CPU. */
 const READ_SHARE = 3 / 4
 
 const threads = Number.parseInt(process.env['UV_THREADPOOL_SIZE'] ?? '', 10) || LIBUV_THREADS_DEFAULT
-let free = Math.max(1, Math.floor(threads * READ_SHARE))
-const waiting: (() => void)[] = []
+const slots = new Semaphore(Math.max(1, Math.floor(threads * READ_SHARE)))
 
 /** `read` must use one thread at a time. */
 export async function inReadSlot<T>(read: () => Promise<T>): Promise<T> {
-  if (free > 0) free--
-  else await new Promise<void>((resolve) => waiting.push(resolve))
-  try {
-    return await read()
-  } finally {
-    const next = waiting.shift()
-    if (next) next()
-    else free++
-  }
+  using _slot = await slots.reserve(1)
+  return await read()
 }

@@ -5,7 +5,7 @@ import type { KeyCommand } from '../../../src/server/resp/commands/command.ts'
 import { COMMANDS } from '../../../src/server/resp/commands/table.ts'
 import { CostlyWork } from '../../../src/server/resp/costly-work.ts'
 import { LARGE_VALUE_BYTES_MIN, LISTED_KEYS_MAX, LONG_SLICE_MS, SLICE_MS } from '../../../src/server/resp/limits.ts'
-import { PagePool } from '../../../src/server/resp/page-pool.ts'
+import { Semaphore } from '../../../src/support/semaphore.ts'
 import { type Owner, ProgramQueue } from '../../../src/server/resp/program-queue.ts'
 import { RedisPrograms } from '../../../src/server/resp/programs.ts'
 import type { Words } from '../../../src/server/resp/parser.ts'
@@ -59,7 +59,7 @@ it('holds work back until it may run, and lets later work pass', async () => {
 })
 
 it('starts a listing only when its page has room, and in the order of arrival', async () => {
-  const pool = new PagePool()
+  const pool = new Semaphore(LISTED_KEYS_MAX)
   const started: number[] = []
   const first = await pool.reserve(LISTED_KEYS_MAX - 10)
   const later = [1000, 10].map((keys) => pool.reserve(keys).then(() => started.push(keys)))

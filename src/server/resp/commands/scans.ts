@@ -16,8 +16,8 @@ import { runOperations } from '../execution.ts'
 import { errorOf, REPLY_TOO_LARGE, tryAgain } from '../failures.ts'
 import { binaryOf, Glob } from '../glob.ts'
 import { DONE } from '../key-operation.ts'
-import { ARGUMENT_OVERHEAD_BYTES } from '../limits.ts'
-import { PagePool } from '../page-pool.ts'
+import { ARGUMENT_OVERHEAD_BYTES, LISTED_KEYS_MAX } from '../limits.ts'
+import { Semaphore } from '../../../support/semaphore.ts'
 import type { Words } from '../parser.ts'
 import { PartialReply } from '../partial-reply.ts'
 import { encodedArrayOf, encodeElements, type Reply, ReplyError } from '../reply.ts'
@@ -30,7 +30,11 @@ import { STRLEN } from './plans.ts'
 export const EVERY_KEY = new Glob(Buffer.from('*'))
 /** Redis's default is 10, but here each page is a quorum round, which costs as much as listing hundreds of keys. */
 const COUNT_DEFAULT = 500
-const pagePool = new PagePool()
+/**
+ * Limits the pages of keys that the listings of all connections hold at once. Admission control counts a page as one
+ * operation, but it can take megabytes of the heap.
+ */
+const pagePool = new Semaphore(LISTED_KEYS_MAX)
 
 function prefixesOf({ prefix }: Glob): readonly string[] {
   return prefixesOfNames(checkPrefix(prefix) === null ? prefix : '')

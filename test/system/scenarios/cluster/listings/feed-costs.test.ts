@@ -5,7 +5,7 @@ import type { Changes, ChangesOptions } from '../../../../../src/extensions/watc
 import { FeedPage } from '../../../../../src/extensions/watch/feed-page.ts'
 import { SCANNING_PAGES_MAX } from '../../../../../src/extensions/watch/feed-pages.ts'
 import { Subscriptions } from '../../../../../src/extensions/watch/subscriptions.ts'
-import { WorkPool } from '../../../../../src/extensions/watch/work-pool.ts'
+import { Semaphore } from '../../../../../src/support/semaphore.ts'
 import { levelRequiredFor } from '../../../../../src/support/protocol/feature-support.ts'
 import { REPLIES, REQUESTS } from '../../../../../src/support/protocol/message-table.ts'
 import { configure, KEY, nodeOf, Scenario } from '../scenario.ts'
@@ -89,7 +89,7 @@ describe('consumers that start together', () => {
 test('a consumer whose reads find no room is told so, and misses no change', async () => {
   const { s, run, ask } = await begin()
   await s.write(s.r0, 'tea')
-  vi.spyOn(WorkPool.prototype, 'reserve').mockResolvedValueOnce(null).mockResolvedValueOnce(null)
+  vi.spyOn(Semaphore.prototype, 'reserveWithin').mockResolvedValueOnce(null).mockResolvedValueOnce(null)
   await expect(run(ask())).rejects.toThrow('overloaded')
   expect(await run(ask({ waitMs: 1000 }))).toMatchObject(CHANGED)
 })

@@ -1,33 +1,32 @@
-// A weighted semaphore whose callers are served in order, and wait only for a limited time.
+// A weighted semaphore whose callers are served in the order of their calls.
 
-import { invariant } from '../../errors.ts'
-import type { Clock } from '../../support/ports/clock.ts'
+import { invariant } from '../errors.ts'
+import type { Clock } from './ports/clock.ts'
 
 interface Waiter {
   readonly weight: number
   readonly start: () => void
 }
 
-export class WorkPool {
-  readonly #clock: Clock
+export class Semaphore {
   readonly #weightMax: number
   readonly #waiting = new Set<Waiter>()
   #weight = 0
 
-  constructor(clock: Clock, weightMax: number) {
-    this.#clock = clock
+  constructor(weightMax: number) {
     this.#weightMax = weightMax
   }
 
-  /**
-   * Reserves `weight`. Resolves with null if there was no room within `waitMs`. Otherwise, dispose of the result after
-   * the work.
-   */
-  reserve(weight: number, waitMs: number): Promise<Disposable | null> {
-    invariant(weight <= this.#weightMax, 'any work fits into an empty pool')
+  /** Resolves once there is room for `weight`. Dispose of the result after the work. */
+  reserve(weight: number): Promise<Disposable> {
+    return new Promise((resolve) => this.#enqueue({ weight, start: () => resolve(this.#take(weight)) }))
+  }
+
+  /** Like `reserve`, but resolves with null if there was no room within `waitMs`. */
+  reserveWithin(weight: number, waitMs: number, clock: Pick<Clock, 'after'>): Promise<Disposable | null> {
     if (this.#waiting.size === 0 && this.#fits(weight)) return Promise.resolve(this.#take(weight))
     return new Promise((resolve) => {
-      const timer = this.#clock.after(waitMs, () => {
+      const timer = clock.after(waitMs, () => {
         this.#waiting.delete(waiter)
         resolve(null)
         this.#startWaiting()
@@ -37,8 +36,14 @@ export class WorkPool {
         resolve(this.#take(weight))
       }
       const waiter = { weight, start }
-      this.#waiting.add(waiter)
+      this.#enqueue(waiter)
     })
+  }
+
+  #enqueue(waiter: Waiter): void {
+    invariant(waiter.weight <= this.#weightMax, 'any work fits into an empty semaphore')
+    this.#waiting.add(waiter)
+    this.#startWaiting()
   }
 
   #fits(weight: number): boolean {
