@@ -282,6 +282,11 @@ const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('rates' as const) }),
   fc.record({ type: fc.constant('size' as const), bucket }),
   fc.record({ type: fc.constant('hint-targets' as const), bucket }),
+  fc.record({
+    type: fc.constant('partition-clocks' as const),
+    partitions: fc.array(fc.nat(), { maxLength: 3 }),
+    membersDigest: label,
+  }),
   fc.record({ type: fc.constant('script' as const), action: fc.constantFrom('add', 'find', 'flush'), bytes: binary }),
   fc.record({ type: fc.constant('floor' as const), bucket: orNull(bucket), floor: orNull(whole) }),
   fc.record({ type: fc.constant('vitals' as const), withRefused: fc.constant(true) }, { requiredKeys: ['type'] }),
@@ -526,6 +531,7 @@ const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ type: fc.constant('intent' as const), others: fc.array(label, { maxLength: 3 }) }),
   fc.record({ type: fc.constant('hint-targets' as const), targets: fc.subarray(['node-0', 'node-1']) }),
+  fc.record({ type: fc.constant('partition-clocks' as const), clocks: fc.array(orNull(binary), { maxLength: 3 }) }),
   fc.record({ type: fc.constant('size' as const), keys: amount, bytes: amount, partitions: fc.nat() }),
   fc.record({
     type: fc.constant('rates' as const),

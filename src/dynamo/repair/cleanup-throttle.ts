@@ -10,7 +10,7 @@ export interface CleanupThrottleDeps extends ClientLoadDeps {
 }
 
 /** How long a run is throttled before it continues at full speed. */
-export const THROTTLED_MS_MAX = 15_000
+export const THROTTLED_MS_MAX = 5000
 
 export class CleanupThrottle {
   readonly #deps: CleanupThrottleDeps

@@ -35,6 +35,7 @@ export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandl
     if (preparing) return preparing.then(() => requests.refuse('not-serving'))
     return syncService.sync(from, request, budgetMs)
   })
+  requests.registerGuarded('partition-clocks', (from, request, budgetMs) => syncService.clocks(from, request, budgetMs))
   requests.registerGuarded('tree', (from, request) => syncService.tree(from, request))
   requests.registerGuarded('handoff', (_from, { pendingBytes }) => {
     const bytesMax = storage.space.isFull ? Math.ceil(handoffBytesMax / FULL_GRANT_DIVISOR) : handoffBytesMax

@@ -28,6 +28,8 @@ export interface Pulled {
 export class ReportedClocks {
   readonly #reports = new Map<PartitionId, Map<string, Report>>()
   readonly #pulls = new Map<PartitionId, Map<string, Pull>>()
+  /** The latest clocks from `reportCopied` that this node's own clock has not been seen to cover, oldest first. */
+  readonly #copies = new Map<PartitionId, Map<string, readonly Pull[]>>()
   /** The members at the last call of `#dropFormerMembers`. */
   #membersDigest = ''
 
@@ -42,7 +44,19 @@ export class ReportedClocks {
     byMember(this.#pulls, partition).set(member, { storage, clock, startedAtMs })
   }
 
+  /**
+   * Like `report`, for a clock that the member copied after `askedAtMs`. It counts as pulled once this node's own clock
+   * covers it, because a sync would then have brought nothing.
+   */
+  reportCopied(partition: PartitionId, member: string, storage: string, clock: DotSet, askedAtMs: number): void {
+    this.report(partition, member, storage, clock)
+    const copies = byMember(this.#copies, partition)
+    // Under load the newest copy may always have a write that is still on its way here, so the one before it stays.
+    copies.set(member, [...(copies.get(member)?.slice(-1) ?? []), { storage, clock, startedAtMs: askedAtMs }])
+  }
+
   retract(partition: PartitionId, member: string): void {
+    this.#copies.get(partition)?.delete(member)
     this.#pulls.get(partition)?.delete(member)
     this.#reports.get(partition)?.delete(member)
   }
@@ -77,12 +91,16 @@ export class ReportedClocks {
 
   #dropFormerMembers(clusterView: ClusterView): void {
     this.#membersDigest = clusterView.membersDigest
-    for (const reports of [...this.#reports.values(), ...this.#pulls.values()])
+    for (const reports of [...this.#reports.values(), ...this.#pulls.values(), ...this.#copies.values()])
       for (const member of reports.keys()) if (!clusterView.storageOf(member)) reports.delete(member)
   }
 
-  /** Narrows the result of `stable` to what this node has pulled. Null if it has not pulled from some primary yet. */
-  pulled(partition: PartitionId, clusterView: ClusterView, stable: DotSet): Pulled | null {
+  /**
+   * Narrows the result of `stable` to what this node has pulled. Null if it has not pulled from some primary yet. `own`
+   * is this node's durable clock.
+   */
+  pulled(partition: PartitionId, clusterView: ClusterView, stable: DotSet, own: DotSet): Pulled | null {
+    this.#countCoveredCopies(partition, own)
     let pulled = { stable, untilMs: Infinity }
     for (const primary of clusterView.ring.primaries(partition)) {
       if (primary === clusterView.self) continue
@@ -91,6 +109,19 @@ export class ReportedClocks {
       pulled = { stable: pulled.stable.intersect(pull.clock), untilMs: Math.min(pulled.untilMs, pull.startedAtMs) }
     }
     return pulled
+  }
+
+  #countCoveredCopies(partition: PartitionId, own: DotSet): void {
+    const byName = this.#copies.get(partition)
+    for (const [member, copies] of byName ?? []) {
+      const at = copies.findLastIndex(({ clock }) => clock.isSubsetOf(own))
+      const covered = copies[at]
+      if (covered === undefined) continue
+      byName?.set(member, copies.slice(at + 1))
+      const pulls = byMember(this.#pulls, partition)
+      const known = pulls.get(member)
+      if (known?.storage !== covered.storage || known.startedAtMs <= covered.startedAtMs) pulls.set(member, covered)
+    }
   }
 }
 

@@ -17,6 +17,8 @@ import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type {
   CompareReply,
   CompareRequest,
+  PartitionClocksReply,
+  PartitionClocksRequest,
   SyncReply,
   SyncRequest,
   TreeReply,
@@ -48,6 +50,10 @@ interface Pull {
   readonly theirs: DotSet
   readonly isBootstrappingHere: boolean
 }
+
+/** A reply with clocks ends at either limit. The partitions that it leaves out wait for anti-entropy. */
+const CLOCKS_MAX = 256
+const CLOCK_BYTES_MAX = 256 * 1024
 
 const EMPTY_PAGE: Page = { records: [], next: null }
 const NO_MARKS: Marks = new Map()
@@ -138,6 +144,25 @@ export class SyncService {
     if (floors) reply = { ...reply, floors }
     if (knowsBulk) reply = { ...reply, load: { percent: Math.round(100 * this.#load.share) } }
     return reply
+  }
+
+  /** Answers with the clocks as they are now, once they are durable. */
+  async clocks(from: Sender, request: PartitionClocksRequest, budgetMs?: number): Promise<PartitionClocksReply> {
+    const { storage, replica } = this.#deps
+    if (this.#clusterViewWith(from).membersDigest !== request.membersDigest)
+      throw new QuorateError('refused', `${from.name} has another member table`)
+    const clocks: (Uint8Array | null)[] = []
+    let bytes = 0
+    for (const partition of request.partitions.slice(0, CLOCKS_MAX)) {
+      this.#checkShared(partition, from)
+      const isComplete = !replica.isBootstrapping(partition) && !this.#servesOrphan(partition, from)
+      const clock = isComplete ? encodeDotSet(storage.clockOf(partition)) : null
+      clocks.push(clock)
+      bytes += clock?.length ?? 0
+      if (bytes >= CLOCK_BYTES_MAX) break
+    }
+    await replica.waits.synced(storage.lastLsn, null, budgetMs)
+    return { type: 'partition-clocks', clocks }
   }
 
   /** Whether the peer gets the partition although this node is not one of its replicas (`orphans.ts`). */

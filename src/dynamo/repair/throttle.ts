@@ -28,6 +28,8 @@ const SLICE_WORK = 256
  * event loop, where a longer slice adds little to a request and is needed to keep up with the writes.
  */
 const WORK_PER_PAUSED_MS = 48
+/** Work that has fallen behind gets about a third of a busy node's time, in slices of up to this size. */
+const URGENT = { workPerPausedMs: 128, workMax: 5 * SLICE_WORK }
 /** The node counts as idle after this long without a client's request. */
 const IDLE_AFTER_MS = 1000
 /** The delay of a timer even on an idle machine. */
@@ -41,6 +43,7 @@ export async function buildTree(indexes: PartitionIndexes, partition: PartitionI
 const TREE_STEP = 32
 
 interface SliceThrottle {
+  readonly isUrgent: boolean
   afterSlice(ms: number, signal?: AbortSignal): Promise<void>
 }
 
@@ -93,7 +96,10 @@ export class TimeSlicer {
     if (this.#served !== this.#replica?.served) this.#servedAt = now
     this.#served = this.#replica?.served
     const isIdle = now - this.#servedAt > IDLE_AFTER_MS
-    this.#left = isIdle ? SLICE_WORK : Math.min(SLICE_WORK, WORK_PER_PAUSED_MS * Math.max(TIMER_MS, now - from))
+    const pausedMs = Math.max(TIMER_MS, now - from)
+    if (isIdle) this.#left = SLICE_WORK
+    else if (this.#throttle?.isUrgent) this.#left = Math.min(URGENT.workMax, URGENT.workPerPausedMs * pausedMs)
+    else this.#left = Math.min(SLICE_WORK, WORK_PER_PAUSED_MS * pausedMs)
   }
 }
 

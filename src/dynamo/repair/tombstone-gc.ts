@@ -25,6 +25,7 @@ import type { PruneCriteria, Pruned } from '../replica/pruning.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
 import type { MemtableEntry, RecordTest } from '../storage/memtable/memtable.ts'
 import { CleanupThrottle } from './cleanup-throttle.ts'
+import type { ClockExchange } from './clock-exchange.ts'
 import type { HintHorizon } from './hint-horizon.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
@@ -37,6 +38,8 @@ export interface TombstoneGcDeps extends SyncServiceDeps {
    */
   readonly losses: { isLost(partition: PartitionId): boolean }
   readonly hintHorizon?: HintHorizon
+  /** Begins the exchange for one pass. Without one, the pass has only the clocks that anti-entropy has reported. */
+  readonly newClockExchange?: () => ClockExchange | null
   /** Whether other nodes confirm this node's wall clock. If not, a version that seems expired may still be live. */
   readonly isClockConfirmed: () => boolean
   /** Wall time that does not follow a forward step at once. */
@@ -104,25 +107,36 @@ export class TombstoneGc {
     const { storage, replica, hintHorizon } = this.#deps
     await hintHorizon?.refresh()
     const slicer = new TimeSlicer(this.#deps.clock, replica, new CleanupThrottle(this.#deps))
+    const exchange = this.#deps.newClockExchange?.() ?? null
     const partitions = storage.partitions()
     for (let at = 0; at < partitions.length && !signal.aborted; at += PARTITIONS_PER_SYNC) {
-      await this.#pruneGroup(partitions.slice(at, at + PARTITIONS_PER_SYNC), slicer, signal)
+      await this.#pruneGroup(partitions.slice(at, at + PARTITIONS_PER_SYNC), exchange, slicer, signal)
       if (slicer.isOver(WORK.record * PARTITIONS_PER_SYNC)) await slicer.next(signal)
     }
   }
 
   /**
-   * Prunes those of the partitions that are due. It first copies their clocks, and waits once until all are durable. A
-   * clock only grows while the members stay the same, so an older copy makes fewer dots stable and can only postpone a
-   * purge.
+   * Prunes those of the partitions that are due. It first fetches the other primaries' clocks, copies its own, and
+   * waits once until all are durable. A clock only grows while the members stay the same, so an older copy makes fewer
+   * dots stable and can only postpone a purge.
    */
-  async #pruneGroup(partitions: readonly PartitionId[], slicer: TimeSlicer, signal: AbortSignal): Promise<void> {
+  async #pruneGroup(
+    partitions: readonly PartitionId[],
+    exchange: ClockExchange | null,
+    slicer: TimeSlicer,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { storage, clusterView, isClockConfirmed } = this.#deps
     const copiedIn = clusterView()
     if (!copiedIn || !isClockConfirmed()) return
     const due = partitions.filter((partition) => this.#isDue(partition, copiedIn))
     if (due.length === 0) return
     const { membersDigest } = copiedIn
+    if (exchange !== null) {
+      await exchange.fetch(due, copiedIn)
+      await slicer.resume(signal)
+      if (clusterView()?.membersDigest !== membersDigest) return
+    }
     const clocks = new Map(due.map((partition) => [partition, storage.clockOf(partition).clone()]))
     if (!storage.isSynced(storage.lastLsn)) {
       await storage.synced(storage.lastLsn)
@@ -194,7 +208,7 @@ export class TombstoneGc {
     const skewMs = 2 * clockBoundMs
     const due = indexes.dueLeaves(partition)
     const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
-    const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
+    const pulled = reported.pulled(partition, clusterView, stable, own) ?? { stable: DotSet.empty(), untilMs: 0 }
     invariant(stable.isSubsetOf(own), "every stable dot is in this replica's durable clock")
     invariant(pulled.stable.isSubsetOf(stable), 'waiting for pulls can only postpone a purge')
     const mayMark = this.#deps.mayMark()

@@ -35,7 +35,7 @@ export class Background {
   }
 
   /** Repeats `work`, pausing `intervalMs` ± 20% between runs. `wake(name)` ends the pause early. */
-  every(name: string, intervalMs: number, work: (signal: AbortSignal) => Promise<void>): void {
+  every(name: string, intervalMs: number | (() => number), work: (signal: AbortSignal) => Promise<void>): void {
     this.own(this.#loop(name, intervalMs, work))
   }
 
@@ -78,10 +78,15 @@ export class Background {
     }
   }
 
-  async #loop(name: string, intervalMs: number, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  async #loop(
+    name: string,
+    intervalMs: number | (() => number),
+    work: (signal: AbortSignal) => Promise<void>,
+  ): Promise<void> {
     const { signal } = this.#abort
     while (!signal.aborted) {
-      await this.#pause(name, intervalMs * (0.8 + 0.4 * this.#random.next()))
+      const pauseMs = typeof intervalMs === 'number' ? intervalMs : intervalMs()
+      await this.#pause(name, pauseMs * (0.8 + 0.4 * this.#random.next()))
       if (signal.aborted) return
       try {
         await work(signal)

@@ -8,6 +8,7 @@ import { BucketSweeper } from '../../dynamo/repair/bucket-sweeper.ts'
 import { TombstoneGc } from '../../dynamo/repair/tombstone-gc.ts'
 import { UseSharing } from '../../dynamo/repair/use-sharing.ts'
 import { SyncService } from '../../dynamo/repair/sync-service.ts'
+import { ClockExchange } from '../../dynamo/repair/clock-exchange.ts'
 import { CutoverProof } from '../../dynamo/repair/cutover-proof.ts'
 import { HintDelivery } from '../../dynamo/repair/hint-delivery.ts'
 import { HintHorizon } from '../../dynamo/repair/hint-horizon.ts'
@@ -125,8 +126,11 @@ export function buildRepairLayer(
     ask: (member) => hintReportOf(below, options, member),
     holdMsMax: timings.tombstoneHoldMsMax,
   })
+  const repairSwitches = new RepairSwitches(options, below)
+  const exchanging = { ...repair, peers: links, featureLevels: below.featureLevels, budgetMs }
   const tombstoneGc = new TombstoneGc({
     ...repair,
+    newClockExchange: () => (repairSwitches.current.antiEntropy ? new ClockExchange(exchanging) : null),
     hintHorizon,
     mayMark,
     clockBoundMs: timings.clockBoundMs,
@@ -144,7 +148,6 @@ export function buildRepairLayer(
     endedActorsMax: limits.endedActorsMax,
     epochMsMin: timings.epochMsMin,
   })
-  const repairSwitches = new RepairSwitches(options, below)
   const repairReports = new RepairReports(options)
   const repairScheduler = new RepairScheduler({
     ...below,

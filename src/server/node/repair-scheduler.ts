@@ -76,7 +76,10 @@ const JOINING_NODES_BEATS = 4
 /** How often a node logs its progress while it receives partitions. */
 const PROGRESS_LOG_MS = 10_000
 
-const REPAIR_FRAMES = ['compare', 'exchange', 'tree'].flatMap((type) => [`request.${type}`, `reply.${type}`])
+const REPAIR_FRAMES = ['compare', 'exchange', 'tree', 'partition-clocks'].flatMap((type) => [
+  `request.${type}`,
+  `reply.${type}`,
+])
 
 /** The size of all anti-entropy frames, whichever node started the sync. */
 function repairBytes(traffic: ReadonlyMap<string, Traffic>): number {
@@ -176,7 +179,18 @@ export class RepairScheduler {
       // The epoch cannot end while a member is unreachable, so do not sync on every heartbeat until it is back.
       if (outcome === 'needs-sync' && this.#areAllReachable) await this.#roundWithAll()
     })
-    background.every('tombstone GC', timings.purgeIntervalMs, (signal) => tombstoneGc.pass(signal))
+    // The interval includes the pass. A full pause after a long pass would make the next one longer still.
+    let passMs = 0
+    background.every(
+      'tombstone GC',
+      () => Math.max(0, timings.purgeIntervalMs - passMs),
+      async (signal) => {
+        const begunAt = options.clock.monotonic()
+        passMs = 0
+        await tombstoneGc.pass(signal)
+        passMs = options.clock.monotonic() - begunAt
+      },
+    )
   }
 
   #followLosses(): void {

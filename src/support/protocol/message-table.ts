@@ -19,7 +19,7 @@ import { LOSS_TABLE, LOSSES } from './loss-messages.ts'
 import { SCRIPT, SENTINEL } from './redis-messages.ts'
 import { REFUSAL } from './refusal.ts'
 import { ABSENCE, CANCEL, LOWER_QUORUMS, LOWEST_W, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
-import { COMPARE, HANDOFF, SYNC, TREE } from './repair-messages.ts'
+import { COMPARE, HANDOFF, PARTITION_CLOCKS, SYNC, TREE } from './repair-messages.ts'
 import {
   SNAPSHOT_COVERAGE,
   SNAPSHOT_GET,
@@ -138,6 +138,7 @@ export const MESSAGES = {
   compaction: { code: 112, level: 6, ...COMPACTION },
   'loss-table': { code: 117, level: 7, ...LOSS_TABLE },
   'hint-targets': { code: 118, level: 7, ...HINT_TARGETS },
+  'partition-clocks': { code: 119, level: 8, ...PARTITION_CLOCKS },
 } satisfies Record<string, Row>
 
 type Table = typeof MESSAGES

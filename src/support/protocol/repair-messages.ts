@@ -102,6 +102,17 @@ export const TREE = {
 export type TreeRequest = Message<'tree', typeof TREE.request>
 export type TreeReply = Message<'tree', typeof TREE.reply>
 
+/** Asks for the durable clocks of some partitions, for tombstone GC (repair/clock-exchange.ts). */
+export const PARTITION_CLOCKS = {
+  request: { partitions: listOf(INTEGER), membersDigest: LABEL },
+  reply: {
+    /** In the order of the request, which it may not cover to the end. Null if the sender is no complete replica. */
+    clocks: listOf(nullable(BINARY)),
+  },
+}
+export type PartitionClocksRequest = Message<'partition-clocks', typeof PARTITION_CLOCKS.request>
+export type PartitionClocksReply = Message<'partition-clocks', typeof PARTITION_CLOCKS.reply>
+
 /**
  * Asks for permission to deliver hints. The receiver sets the pace by replying with the number of bytes that it will
  * accept.
