@@ -20,7 +20,6 @@ import type { Command } from '../../core/atomic/proposal.ts'
 import { decodeRegister, isLocked } from '../../core/atomic/register.ts'
 import { OpenWindow } from '../../core/atomic/result-window.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
-import { BATCH_KEYS_MAX } from '../../support/protocol/batch-messages.ts'
 import type { ProposalBatchDeps } from './proposal-batch.ts'
 import type { Locks } from './locks.ts'
 import type { Proposer } from './proposer.ts'
@@ -36,7 +35,7 @@ export interface SweeperDeps
 
 const REWRITE: Command = { steps: [], token: null, ageMs: 0 }
 const BUDGET_MS = 2000
-const REMOVALS = { workersMax: 1, keysMax: BATCH_KEYS_MAX }
+const REMOVALS = { workersMax: 32, keysMax: 64 }
 /**
  * Locks are resolved in parallel, one key per worker, so that waiting for one coordinator does not delay other keys.
  */
