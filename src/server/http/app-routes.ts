@@ -1,6 +1,6 @@
 // Registers the routes. Those that read their bodies in the same way share a fastify scope.
 
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply, FastifyRequest, onSendHookHandler } from 'fastify'
 import { refusalAfterBody } from './guards/authorization.ts'
 import { OPERATIONS } from './batch/operations.ts'
 import { BodyBudget } from './requests/body-budget.ts'
@@ -11,6 +11,7 @@ import { MemberPorts } from './routes/member-ports.ts'
 import { builtFiles } from './pages/built-files.ts'
 import { pageRoutes } from './pages/routes.ts'
 import { welcomeRoute } from './pages/welcome.ts'
+import { NO_ROOM } from './errors/failures.ts'
 import type { Problem } from './errors/problems.ts'
 import { batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
@@ -58,7 +59,7 @@ export async function registerRoutes(
   await app.register(function keys(scope, _options, done) {
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, hasOneRoute(request.method) ? KEY_ROUTE : (request.routeOptions.url ?? KEY_ROUTE), status)
-    keyRoutes(scope, { node, service, bodies, decoder, valueBytesMax: limits.valueBytesMax, onSent, shed })
+    keyRoutes(scope, { node, service, bodies, responses, decoder, valueBytesMax: limits.valueBytesMax, onSent, shed })
     done()
   })
   await app.register(function batches(scope, _options, done) {
@@ -107,6 +108,7 @@ function generalRoutes(
     scope.addHook('preHandler', function authorizeAgain(request, _reply, next) {
       next(refusalAfterBody(access, request) ?? undefined)
     })
+  scope.addHook('onSend', holdingReports(new BodyBudget(limits.jsonBytesMax, 0)))
   listingRoute(scope, { service, responses, scheduler, lowPriority })
   const redisBuckets = new Set(options.redis?.databases.map(({ bucket }) => bucket))
   prefixDeletionRoute(scope, { service, node, redisBuckets, monotonic: () => performance.now() })
@@ -118,6 +120,19 @@ function generalRoutes(
   processRoutes(scope, node, access, metrics, document, redis)
   welcomeRoute(scope, { tls: (options.ownCertificate?.() ?? null) !== null, tokens: access.isEnabled })
   pageRoutes(scope, options.pages ?? builtFiles(), logger)
+}
+
+/**
+ * With thousands of buckets, their list and the metrics take megabytes. They have a budget of their own, so that unread
+ * values cannot lock out monitoring. A listing takes its room from that of the values.
+ */
+function holdingReports(budget: BodyBudget): onSendHookHandler {
+  return function holdReport({ method, url }, reply, payload, done) {
+    if (method !== 'GET' || !Buffer.isBuffer(payload) || url.startsWith('/v1/kv/')) return done()
+    if (budget.send(reply.raw, payload, done)) return
+    reply.removeHeader('content-encoding')
+    done(NO_ROOM)
+  }
 }
 
 function devRoutes(scope: FastifyInstance, options: HttpAppOptions): void {

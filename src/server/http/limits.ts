@@ -35,7 +35,7 @@ export const HTTP_LIMITS = {
   jsonBytesMax: 64 * 1024 * 1024,
   /** The heap that the decoded batches and updates in progress take, in bytes. */
   decodedBytesMax: HEAP_SHARE_BYTES,
-  /** The values in all responses to batches, listings and feeds, and in events, that are not sent yet, in bytes. */
+  /** The values in all responses and events that are not sent yet, in bytes. */
   responseBytesMax: 128 * 1024 * 1024,
   /**
    * Client connections that are served. It also bounds the requests in progress, because each connection has one at a
@@ -80,6 +80,8 @@ export const SIBLING_LISTING_BYTES_MAX: number = 1024 * 1024
 
 /** The encoded items of a page with values, in bytes. The first item may exceed it. */
 export const PAGE_BYTES_MAX: number = 4 * 1024 * 1024
+/** The pages of all listings that are being built, by the size that each may reach. */
+export const BUILDING_BYTES_MAX: number = 16 * 1024 * 1024
 /** The combined size of the siblings in one item, in bytes. It holds a value of the largest configurable size. */
 export const ITEM_VALUE_BYTES_MAX: number = 16 * 1024 * 1024
 

@@ -11,6 +11,8 @@ export class ResponseSpace {
   #discarded = 0
   #read = 0
   #isNodeFull = false
+  /** The raw bytes that `mayFit` has reserved for results that are not encoded yet. */
+  #reserved = 0
 
   constructor(format: Format, reserve: (bytes: number) => boolean) {
     this.format = format
@@ -27,19 +29,25 @@ export class ResponseSpace {
     return this.#isNodeFull || this.#discarded >= BATCH_DISCARDED_BYTES_MAX
   }
 
-  /** Call it for every value that was read, before encoding it. False if not even its raw bytes fit. */
+  /** Call it for every value that was read, before encoding it. It reserves the raw bytes, or returns false. */
   mayFit(bytes: number): boolean {
     this.#read += bytes
-    const fits = bytes <= this.#left && !this.isExhausted
-    if (!fits) this.#discarded += bytes
-    return fits
+    if (bytes > this.#left || this.isExhausted) this.#discarded += bytes
+    else if (!this.#reserve(bytes)) this.#isNodeFull = true
+    else {
+      this.#reserved += bytes
+      return true
+    }
+    return false
   }
 
   /** Takes the space of an encoded result, or returns false and takes none. */
   take(bytes: number): boolean {
+    const prepaid = Math.min(bytes, this.#reserved)
     if (bytes > this.#left) this.#discarded += bytes
-    else if (!this.#reserve(bytes)) this.#isNodeFull = true
+    else if (!this.#reserve(bytes - prepaid)) this.#isNodeFull = true
     else {
+      this.#reserved -= prepaid
       this.#left -= bytes
       return true
     }

@@ -4,10 +4,14 @@
 import type { ServerResponse } from 'node:http'
 import { SMALL_BODY_BYTES } from '../limits.ts'
 
+type Body = Pick<Uint8Array, 'byteLength'>
+
 export class BodyBudget {
   readonly #bytesMax: number
   readonly #smallBytesMax: number
   #bytes = 0
+  /** How many responses are sending each shared body. */
+  readonly #senders = new Map<object, number>()
 
   /** Small bodies may exceed `bytesMax` by `smallBytesMax`. */
   constructor(bytesMax: number, smallBytesMax: number) {
@@ -21,15 +25,37 @@ export class BodyBudget {
     return this.#bytes + bytes <= this.#bytesMax + extra
   }
 
-  /** Reserves bytes for a response that sends many bodies in turn. The caller must `release` them. */
-  take(bytes: number): boolean {
-    const fits = this.fits(bytes)
-    if (fits) this.#bytes += bytes
-    return fits
+  /** Reserves the bytes of a body, once however many responses share it. Each of them must `release` it. */
+  hold(body: Body): boolean {
+    const senders = this.#senders.get(body) ?? 0
+    if (senders === 0 && !this.fits(body.byteLength)) return false
+    if (senders === 0) this.#bytes += body.byteLength
+    this.#senders.set(body, senders + 1)
+    return true
   }
 
-  release(bytes: number): void {
-    this.#bytes -= bytes
+  release(body: Body): void {
+    const senders = (this.#senders.get(body) ?? 0) - 1
+    if (senders > 0) return void this.#senders.set(body, senders)
+    this.#senders.delete(body)
+    this.#bytes -= body.byteLength
+  }
+
+  /**
+   * Calls `send` if the body has room, and returns whether it did. A small body needs none. The reads of one value are
+   * views of the same memory, which they keep from being freed, so that memory is what counts.
+   */
+  send(response: ServerResponse, body: Uint8Array, send: () => void): boolean {
+    const memory = body.length > SMALL_BODY_BYTES && !response.destroyed ? body.buffer : null
+    if (memory !== null && !this.hold(memory)) return false
+    try {
+      send()
+    } finally {
+      // The kernel often takes all of it at once, and then the next response of this turn can have the room.
+      if (memory !== null && response.writableEnded && response.writableLength === 0) this.release(memory)
+      else if (memory !== null) response.once('close', () => this.release(memory))
+    }
+    return true
   }
 
   /** Returns a function that reserves bytes for the request of `response`, or returns false and reserves none. */

@@ -40,12 +40,12 @@ export class Decoder {
   /** Reserves heap while `work` runs, or rejects with a `Refusal`. */
   async holding<T>(heapBytes: number, work: () => Promise<T>): Promise<T> {
     // An idle node must have room for any batch and one of its updates.
-    const bytes = Math.min(heapBytes, Math.floor(this.#bytesMax / 2))
-    if (!this.#budget.take(bytes)) throw bodyBudgetExhausted()
+    const heap = { byteLength: Math.min(heapBytes, Math.floor(this.#bytesMax / 2)) }
+    if (!this.#budget.hold(heap)) throw bodyBudgetExhausted()
     try {
       return await work()
     } finally {
-      this.#budget.release(bytes)
+      this.#budget.release(heap)
     }
   }
 

@@ -72,30 +72,14 @@ export class EventStreams {
   dropped = 0
   readonly limits: Pick<HttpLimits, 'streamStallMs' | 'streamCommentMs'>
   readonly pacer: SendPacer = new SendPacer()
-  readonly #budget: BodyBudget
-  /** How many streams, or responses with a page of a feed, are sending each buffer. */
-  readonly #senders = new Map<Buffer, number>()
+  readonly budget: BodyBudget
 
   constructor(limits: EventStreams['limits'], budget: BodyBudget) {
     this.limits = limits
-    this.#budget = budget
+    this.budget = budget
   }
 
-  readonly hasRoomFor = (bytes: number): boolean => this.#budget.fits(bytes)
-
-  hold(events: Buffer): boolean {
-    const senders = this.#senders.get(events) ?? 0
-    if (senders === 0 && !this.#budget.take(events.length)) return false
-    this.#senders.set(events, senders + 1)
-    return true
-  }
-
-  release(events: Buffer): void {
-    const senders = (this.#senders.get(events) ?? 0) - 1
-    if (senders > 0) return void this.#senders.set(events, senders)
-    this.#senders.delete(events)
-    this.#budget.release(events.length)
-  }
+  readonly hasRoomFor = (bytes: number): boolean => this.budget.fits(bytes)
 }
 
 export class EventStream {
@@ -127,14 +111,14 @@ export class EventStream {
   async send(events: Buffer): Promise<void> {
     invariant(!this.#isSending, 'a stream sends one buffer at a time')
     if (!this.#isOpen) return
-    if (!this.#streams.hold(events)) return this.end(NO_ROOM)
+    if (!this.#streams.budget.hold(events)) return this.end(NO_ROOM)
     const turn = this.#streams.pacer.turnFor(events.length)
     if (turn !== null) await turn
     this.#isSending = true
     for (let at = 0; at < events.length && this.#isOpen; at += STREAM_SLICE_BYTES)
       if (!this.#response.write(events.subarray(at, at + STREAM_SLICE_BYTES))) await this.#drained()
     this.#isSending = false
-    this.#streams.release(events)
+    this.#streams.budget.release(events)
   }
 
   /** Does not wait for the reader. A reader that is behind is disconnected, and discards its incomplete event. */

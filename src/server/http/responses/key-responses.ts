@@ -22,7 +22,9 @@ import { selectRange } from '../requests/byte-range.ts'
 import { formatHttpDate, isUnchangedSince, judgeConditions } from '../requests/conditions.ts'
 import { whyMalformed, whyPreconditionFailed } from '../errors/preconditions.ts'
 import { withFixedQuorum } from '../errors/missed-quorums.ts'
-import { problemOfFailure, problemOfMiss } from '../errors/failures.ts'
+import type { BodyBudget } from '../requests/body-budget.ts'
+import { SMALL_BODY_BYTES } from '../limits.ts'
+import { NO_ROOM, problemOfFailure, problemOfMiss } from '../errors/failures.ts'
 import { type HttpKeyRequest, keyPath } from '../requests/key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
 import { OPTIONS } from '../options.ts'
@@ -333,6 +335,49 @@ function problemResponse(headers: HeaderList, problem: Problem): KeyResponse {
   if (problem.headers !== undefined) headers.push(...Object.entries(problem.headers).flat())
   headers.push('content-type', PROBLEM_TYPE)
   return { status: PROBLEMS[problem.code].status, headers, body: problemBody(problem) }
+}
+
+/**
+ * Formats and sends the answer to a read, and returns its status. Throws `NO_ROOM` if the budget cannot hold it. A single
+ * value is sent as it was read, but a list of siblings is a copy, so that is not even built without room.
+ */
+export function sendRead(
+  reply: FastifyReply,
+  budget: BodyBudget,
+  outcome: KeyOutcome,
+  format: () => KeyResponse,
+): number {
+  if (!hasRoomForSiblings(budget, outcome.versions)) throw NO_ROOM
+  const response = format()
+  const { body } = response
+  if (body === null || body.length <= SMALL_BODY_BYTES) sendKeyResponse(reply, response)
+  else if (!budget.send(reply.raw, body, () => sendKeyResponse(reply, response))) throw NO_ROOM
+  return response.status
+}
+
+/**
+ * Like `sendRead`, for a PUT that has asked for the stored values. The write has happened, so without room the
+ * preference is not applied.
+ */
+export function sendRepresentation(
+  reply: FastifyReply,
+  budget: BodyBudget,
+  outcome: KeyOutcome,
+  format: (outcome: KeyOutcome) => KeyResponse,
+): number {
+  const { representation, ...written } = outcome
+  try {
+    return sendRead(reply, budget, { type: 'found', versions: representation ?? NO_VERSIONS }, () => format(outcome))
+  } catch (error) {
+    if (error !== NO_ROOM) throw error
+    return sendRead(reply, budget, written, () => format(written))
+  }
+}
+
+function hasRoomForSiblings(budget: BodyBudget, versions: readonly Version[] | undefined): boolean {
+  if (versions === undefined || versions.length < 2) return true
+  const bytes = versions.reduce((sum, { content }) => sum + (content?.bytes.length ?? 0), 0)
+  return bytes <= SMALL_BODY_BYTES || budget.fits(bytes)
 }
 
 /**

@@ -123,8 +123,8 @@ async function serve(
       if (waitMs > 0) whenGone(raw, reply.raw, () => feed.close())
       const json = jsonOf(bucket, pageOf(await feed.next(cursor, waitMs)))
       if (!reply.raw.destroyed) {
-        if (!streams.hold(json)) throw NO_ROOM
-        reply.raw.once('close', () => streams.release(json))
+        if (!streams.budget.hold(json)) throw NO_ROOM
+        reply.raw.once('close', () => streams.budget.release(json))
         await streams.pacer.turnFor(json.length)
       }
       return void reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(json)

@@ -92,5 +92,9 @@ function answering(handler: JsonRoute<RouteGenericInterface>['handler']): RouteH
 /** Sends one line of JSON as a Buffer, which fastify's serializers leave alone. */
 export function sendJson(reply: FastifyReply, json: unknown): FastifyReply {
   reply.header('cache-control', 'no-store').header('content-type', 'application/json')
-  return reply.send(Buffer.from(`${JSON.stringify(json)}\n`))
+  return reply.send(jsonLine(json))
+}
+
+export function jsonLine(json: unknown): Buffer {
+  return Buffer.from(`${JSON.stringify(json)}\n`)
 }

@@ -31,6 +31,8 @@ import {
   putResponse,
   renewResponse,
   sendKeyResponse,
+  sendRead,
+  sendRepresentation,
   touchResponse,
   updateResponse,
 } from '../responses/key-responses.ts'
@@ -85,6 +87,7 @@ export interface KeyRouteDeps {
   readonly node: NodeApi
   readonly service: KvService
   readonly bodies: BodyBudget
+  readonly responses: BodyBudget
   readonly decoder: Decoder
   readonly valueBytesMax: number
   /** Called in place of the `onSend` hooks, which do not run for these responses. */
@@ -97,7 +100,7 @@ export interface KeyRouteDeps {
 const OPAQUE_TYPE = 'application/x-opaque'
 
 export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
-  const { node, service, bodies, decoder, valueBytesMax, onSent, shed } = deps
+  const { node, service, bodies, responses, decoder, valueBytesMax, onSent, shed } = deps
   app.decorateRequest('valueContentType', '')
   app.decorateRequest('reserveBody', null)
   app.removeAllContentTypeParsers()
@@ -110,6 +113,19 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     headers['content-type'] = OPAQUE_TYPE
     request.reserveBody = bodies.openFor(reply.raw)
     done()
+  }
+
+  const send = (
+    { method }: HttpKeyRequest,
+    reply: FastifyReply,
+    outcome: KeyOutcome,
+    format: (outcome: KeyOutcome) => KeyResponse,
+  ): number => {
+    if (method === 'GET') return sendRead(reply, responses, outcome, () => format(outcome))
+    if (outcome.representation !== undefined) return sendRepresentation(reply, responses, outcome, format)
+    const response = format(outcome)
+    sendKeyResponse(reply, response)
+    return response.status
   }
 
   const handler =
@@ -133,9 +149,10 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
         try {
           if (isRejected(outcome))
             return outcome.reason === 'overloaded' ? shed(request, reply) : fail(refusalOfRejected(outcome))
-          const response = format(node, request, outcome, readable)
-          sendKeyResponse(reply, response)
-          onSent(request, response.status)
+          onSent(
+            request,
+            send(request, reply, outcome, (shown) => format(node, request, shown as Outcome, readable)),
+          )
         } catch (error) {
           fail(error)
         }

@@ -23,5 +23,10 @@ export function pageOfLines(
   }
   const { cursor, more } = page
   const head: PageHead = { cursor, more, partition, partitions, lines: texts.length, values, unread, ...flagsOf(page) }
-  return Buffer.from([`${JSON.stringify(head)}\n`, ...texts].join(''))
+  texts.unshift(`${JSON.stringify(head)}\n`)
+  // Joining the lines first would put another copy of the page on the heap.
+  const body = Buffer.allocUnsafe(texts.reduce((bytes, text) => bytes + Buffer.byteLength(text), 0))
+  let at = 0
+  for (const text of texts) at += body.write(text, at)
+  return body
 }

@@ -4,7 +4,8 @@ import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import type { Shape } from '../../../support/schemas/parts.ts'
 import { PAGE_OF_LINES_KEYS_MAX, PAGE_OF_LINES_TYPE } from '../../../support/export-record.ts'
-import { LIST_LIMIT_DEFAULT } from '../../service/limits.ts'
+import { Semaphore } from '../../../support/semaphore.ts'
+import { KEY_BYTES_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import type { LowPriorityBatches } from '../batch/low-priority.ts'
@@ -12,7 +13,8 @@ import type { BodyBudget } from '../requests/body-budget.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { NO_ROOM, problemOfListing, refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
 import { callerOf } from '../connections/incoming-request.ts'
-import { jsonRoutes } from './json-routes.ts'
+import { BUILDING_BYTES_MAX, PAGE_BYTES_MAX, SMALL_BODY_BYTES } from '../limits.ts'
+import { jsonLine, jsonRoutes } from './json-routes.ts'
 import { LINES_CONTENT, pageOfLines } from './listing-lines.ts'
 import { flagsOf, pageWithValues } from './listing-values.ts'
 import { OPTIONS, schemasOf } from '../options.ts'
@@ -28,6 +30,13 @@ export interface ListingRouteDeps {
   readonly lowPriority: LowPriorityBatches
 }
 
+const TIMERS = {
+  after(delayMs: number, callback: () => void) {
+    const timer = setTimeout(callback, delayMs)
+    return { cancel: () => clearTimeout(timer) }
+  },
+}
+
 const PAGE_DOC = jsonDoc('One page of keys.', PageJson)
 
 export function listingRoute(
@@ -35,6 +44,7 @@ export function listingRoute(
   { service, responses, scheduler, lowPriority }: ListingRouteDeps,
 ): void {
   const route = jsonRoutes(app, 'keys')
+  const building = new Semaphore(BUILDING_BYTES_MAX)
   route<{ Params: { readonly bucket: string }; Querystring: Shape<typeof ListQuery> }>('GET', '/v1/kv/:bucket', {
     permission: 'read',
     summary: 'Lists keys',
@@ -93,6 +103,10 @@ export function listingRoute(
         ...(withLines && { lines: { from: fromPartition, to: toPartition } }),
         salvage: readFlag('salvage', query.salvage, 'bad-query'),
       }
+      // The page's size is known only afterwards, so it first waits for room for the size that it may reach.
+      const bytes = withLines || withValues ? PAGE_BYTES_MAX : Math.min(limit, LIST_LIMIT_MAX) * KEY_BYTES_MAX
+      using room = await building.reserveWithin(bytes, (timeoutMs ?? OPERATION_TIMEOUT_MS) / 2, TIMERS)
+      if (room === null || reply.raw.destroyed || !responses.fits(withLines ? bytes : 0)) throw NO_ROOM
       const outcome = await (withLines && listing.caller?.hasLowPriority
         ? lowPriority.page(limit, (keys) => service.call('list', { ...listing, limit: keys }))
         : service.call('list', listing))
@@ -101,10 +115,14 @@ export function listingRoute(
         return sendProblem(reply, problemOfListing(outcome, bucket, !withLines && !listing.salvage))
       if (outcome.exported !== undefined) {
         const body = pageOfLines(outcome, outcome.exported)
-        if (!responses.openFor(reply.raw)(body.length)) throw refusalOf(NO_ROOM)
+        if (!responses.openFor(reply.raw)(body.length)) throw NO_ROOM
         return reply.header('cache-control', 'no-store').header('content-type', PAGE_OF_LINES_TYPE).send(body)
       }
-      if (!withValues) return { keys: outcome.keys, cursor: outcome.cursor, more: outcome.more, ...flagsOf(outcome) }
+      if (!withValues) {
+        const body = jsonLine({ keys: outcome.keys, cursor: outcome.cursor, more: outcome.more, ...flagsOf(outcome) })
+        if (body.length > SMALL_BODY_BYTES && !responses.openFor(reply.raw)(body.length)) throw NO_ROOM
+        return reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(body)
+      }
       const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
       const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)
       if (!Buffer.isBuffer(page)) throw refusalOf(page)

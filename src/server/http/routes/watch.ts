@@ -9,7 +9,13 @@ import { withFixedQuorum } from '../errors/missed-quorums.ts'
 import { problemOfFailure, refusalOfRejected, refusalOfWatcher, throwIfRejected } from '../errors/failures.ts'
 import { exemptFromPacing, whenGone } from '../connections/incoming-request.ts'
 import { itemJson } from '../responses/items.ts'
-import { type KeyResponse, sendKeyResponse, unchangedResponse, watchResponse } from '../responses/key-responses.ts'
+import {
+  type KeyOutcome,
+  type KeyResponse,
+  sendRead,
+  unchangedResponse,
+  watchResponse,
+} from '../responses/key-responses.ts'
 import { type HttpKeyRequest, type KeyRoute, WATCH_ROUTE } from '../requests/key-target.ts'
 import { WATCH_WAIT_MS } from '../limits.ts'
 import { OPTIONS } from '../options.ts'
@@ -81,20 +87,21 @@ function isKnown(state: WatchedState, id: string | undefined): boolean {
 }
 
 /** Answers a long poll. A 304 rests on a read at the end of the wait, since the node may have just been cut off. */
-function polling({ node, request, reply, after, close, readAgain, onSent }: Exchange, waitMs: number): Responder {
+function polling(
+  { node, streams, request, reply, after, close, readAgain, onSent }: Exchange,
+  waitMs: number,
+): Responder {
   /** The 304 for a client that looks gone. It is prepared early, so that the value, which may be large, is not kept. */
   let unchanged: KeyResponse | null = null
   let isOver = waitMs === 0
   let isAnswered = false
-  const answer = (format: () => KeyResponse): void => {
+  const answer = (format: () => KeyResponse, outcome: KeyOutcome = { type: 'unchanged' }): void => {
     if (isAnswered) return
     isAnswered = true
     clearTimeout(timer)
     close()
     try {
-      const response = format()
-      sendKeyResponse(reply, response)
-      onSent(request, response.status)
+      onSent(request, sendRead(reply, streams.budget, outcome, format))
     } catch (error) {
       void reply.send(error)
     }
@@ -110,7 +117,7 @@ function polling({ node, request, reply, after, close, readAgain, onSent }: Exch
   }, waitMs)
   return {
     onResult: (result) => {
-      if (!isState(result) || !isKnown(result, after)) return answer(() => watchResponse(node, request, result))
+      if (!isState(result) || !isKnown(result, after)) return answer(() => watchResponse(node, request, result), result)
       unchanged = unchangedResponse(node, request, result)
       if (isOver) stopWaiting()
     },
