@@ -6,6 +6,7 @@
 //   down           its share, plus markers of expired items    part of the failed nodes' requests too
 //   removed        part of the removed nodes' share too
 
+import { RESULT_WINDOW_MS } from '../../core/atomic/result-window.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { fairShares, type RingMember } from '../../core/ring/shares.ts'
 import type { Demand } from './demand.ts'
@@ -110,8 +111,10 @@ export function loadOf(
   const placement = placementOf(fleet, safety)
   // A node's part of the requests is proportional to its share of the data.
   const part = (share * fleet.nodes) / Math.min(fleet.copies, fleet.nodes) / placement.serving
-  const itemsOf = (demand: Demand): number =>
-    Math.max(share * (demand.items + waitingItems(fleet, demand, params)), shareAfter * demand.items)
+  const itemsOf = (demand: Demand): number => {
+    const held = demand.items + expiredItems(demand, params)
+    return Math.max(share * (held + waitingItems(fleet, demand, params)), shareAfter * held)
+  }
   return (demand) => {
     const { itemBytes } = demand
     const items = itemsOf(demand)
@@ -144,6 +147,25 @@ export function loadOf(
     }
   }
 }
+
+/**
+ * What expired items still take while all nodes are up, as a number of whole items. Each stays until it is purged. If it
+ * is an atomic key that was written with an idempotency key, as by the Node client, its record then outlasts the window of
+ * results. The planner knows neither the mode nor the client, so it counts that record for every item.
+ */
+function expiredItems(
+  { expiriesPerSecond, keyBytes, itemBytes }: Demand,
+  { eviction, costModel }: FleetParams,
+): number {
+  if (eviction) return 0
+  const size = costFor(costModel.memory, keyBytes + RESULT_BYTES) / costFor(costModel.memory, itemBytes)
+  return expiriesPerSecond * (PURGE_SECONDS + (size * RESULT_WINDOW_MS) / 1000)
+}
+
+/** The time from an expiry to the purge, on a busy cluster. */
+const PURGE_SECONDS = 30
+/** A register with one result and no value takes as much as a value of this size. */
+const RESULT_BYTES = 100
 
 /**
  * The markers of expired items that pile up while nodes are down, as the number of whole items that take as much

@@ -67,9 +67,15 @@ describe('examples that can be checked by hand', () => {
   it('counts the markers of expired items, which cannot be purged while a node is down', () => {
     const useCase = { ...QUESTION.useCase, items: null, writesPerSecond: 10_000, lifetimeSeconds: 600 }
     const [hour, none] = [3600, 0].map((awaySeconds) => planOf({ ...QUESTION, useCase, nodes: 3, awaySeconds }))
-    // Each of three nodes holds all ten minutes of items, plus another hour's markers of 250 bytes while one node is down.
-    expect(none?.load.memoryBytes).toBe(6e6 * 1000)
-    expect(hour?.load.memoryBytes).toBe(6e6 * 1000 + 36e6 * 250)
+    // While one of three nodes is down, the others hold another hour's markers of 250 bytes.
+    expect(hour!.load.memoryBytes - none!.load.memoryBytes).toBeCloseTo(36e6 * 250, 0)
+  })
+
+  it('counts what expired items take while all nodes are up', () => {
+    const useCase = { ...QUESTION.useCase, items: null, writesPerSecond: 10_000, lifetimeSeconds: 2 }
+    const { memoryBytes } = planOf({ ...QUESTION, useCase, nodes: 3, awaySeconds: 0 }).load
+    // An item lives for 2 s and is purged within 30 s. Its record, with a result in place of the value, stays for 300 s.
+    expect(memoryBytes).toBeCloseTo(10_000 * (32 * 1000 + 300 * (100 + useCase.keyBytes + 100)), 0)
   })
 
   it('reports requirements that cannot be met', () => {
