@@ -21,6 +21,7 @@ export interface LinkHookDeps extends ClusterParts {
   readonly handler: RequestHandler
   readonly serving: () => boolean
   readonly isUnwritable: () => boolean
+  readonly hasCallers: () => boolean
 }
 
 export function attachToLinks(deps: LinkHookDeps): void {
@@ -58,6 +59,7 @@ export function attachToLinks(deps: LinkHookDeps): void {
     digests: () => ({ members: membership.revision, settings: buckets.digest }),
     synced: () => diskHistory.reportedLsn,
     isUnwritable: deps.isUnwritable,
+    hasCallers: deps.hasCallers,
     onSynced: (hello, synced) => diskWatermarks.note(claimIn(hello), synced),
     onHeartbeatDigests: (member, members, settings) => {
       pushPull.noteDigests(member, members, settings)

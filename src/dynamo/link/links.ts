@@ -256,6 +256,12 @@ export class PeerLinks implements Peers {
     return this.#unattached.slowMembers.unwritable
   }
 
+  /** Whether a reachable peer has said that it serves callers of the usual priority. */
+  get hasPeerWithCallers(): boolean {
+    const { slowMembers } = this.#unattached
+    return this.#links.keys().some((member) => slowMembers.saysItHasCallers(member) && this.reachable(member))
+  }
+
   /** Whether operators and clients are told that the peer is slow. A moment of silence is not enough for that. */
   isReportedSlow(member: string): boolean {
     return this.#unattached.slowMembers.peers.has(member)
@@ -355,6 +361,7 @@ export class PeerLinks implements Peers {
     const present = new Set(this.#links.keys())
     slowMembers.evaluate(self, present, lastTurn, Math.max(0, now - dueAt))
     const wasPaused = pauseDetector.noticePause(now)
+    slowMembers.hasCallers = hooks.hasCallers()
     const hasNews = slowMembers.noteOwnState(self, hooks.isUnwritable())
     const turn = wasPaused || hasNews ? [...present] : this.#probeOrder.next(present, settings.probesPerInterval)
     const watched = this.#watchOrder.next(slowMembers.watched, settings.probesPerInterval)

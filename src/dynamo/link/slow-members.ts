@@ -7,12 +7,14 @@
 // Nodes may disagree, which is harmless for reads, but would give a contended atomic key two proposers. So heartbeats
 // tell a member that it was found slow. If most of its peers say so, it declares itself slow to all of them.
 //
-// Heartbeats also say whether their sender is unwritable, which no round trip would show. Older nodes ignore that bit.
+// Heartbeats also say whether their sender is unwritable, which no round trip would show, and whether it has callers.
+// Older nodes ignore those bits.
 
 /** The bits of a heartbeat's `slowness`. */
 const RECEIVER_IS_SLOW = 1
 const SENDER_IS_SLOW = 2
 const SENDER_IS_UNWRITABLE = 4
+const SENDER_HAS_CALLERS = 8
 
 const SAMPLES = 10
 /** A slow member's delay exceeds this multiple of the others', plus the margin. It recovers at half of that. */
@@ -70,6 +72,8 @@ export class SlowMembers {
   watched: ReadonlySet<string> = new Set()
   /** The linked peers that say that they cannot store writes, and this node if it cannot. */
   readonly unwritable: Set<string> = new Set()
+  /** Whether this node has callers to which the backups and imports of all nodes give way. */
+  hasCallers = false
   readonly #heartbeatMs: number
   readonly #known = new Map<string, Peer>()
   readonly #ownDelays = new Delays()
@@ -107,6 +111,10 @@ export class SlowMembers {
     this.#noteUnwritable(member, (slowness & SENDER_IS_UNWRITABLE) !== 0)
   }
 
+  saysItHasCallers(member: string): boolean {
+    return ((this.#known.get(member)?.slowness ?? 0) & SENDER_HAS_CALLERS) !== 0
+  }
+
   /** Records whether this node is unwritable. Returns whether that has changed. */
   noteOwnState(self: string, isUnwritable: boolean): boolean {
     if (isUnwritable === this.#isSelfUnwritable) return false
@@ -128,7 +136,11 @@ export class SlowMembers {
 
   slownessFor(member: string): number {
     const ofSender = (this.#isSelfSlow ? SENDER_IS_SLOW : 0) | (this.#isSelfUnwritable ? SENDER_IS_UNWRITABLE : 0)
-    return (this.#known.get(member)?.isFoundSlow ? RECEIVER_IS_SLOW : 0) | ofSender
+    return (
+      (this.#known.get(member)?.isFoundSlow ? RECEIVER_IS_SLOW : 0) |
+      ofSender |
+      (this.hasCallers ? SENDER_HAS_CALLERS : 0)
+    )
   }
 
   /**

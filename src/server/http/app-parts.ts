@@ -106,7 +106,9 @@ export function buildParts(options: HttpAppOptions): AppParts {
     dropped: streams.dropped,
   }))
   const scheduler = new BatchScheduler(limits.valueBytesMax)
-  const lowPriority = new LowPriorityBatches(NODE_EVENT_LOOP, () => admission.usualOperations)
+  const countOthers = (): number => admission.usualOperations
+  node.followCallers(countOthers)
+  const lowPriority = new LowPriorityBatches(NODE_EVENT_LOOP, countOthers, () => node.hasPeerWithCallers)
   const origins = options.allowedOrigins?.length ? new AllowedOrigins(options.allowedOrigins) : null
   const guard = new BrowserGuard(options.allowedHosts ?? null, origins)
   return {

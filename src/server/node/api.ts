@@ -291,6 +291,10 @@ export interface NodeApi {
   readonly devRepair: DevRepairSwitches | null
   /** This node's own copies of keys. Null unless the node runs in dev mode. */
   readonly devReplica: DevReplicaApi | null
+  /** Gives the node the count of its callers' operations of the usual priority, so that it can tell its peers of them. */
+  followCallers(countOperations: () => number): void
+  /** Whether another member serves such callers. */
+  readonly hasPeerWithCallers: boolean
   /** This node's clock, for HTTP dates and TTLs. */
   nowMs(): number
   /** Microseconds since the epoch, later than any reading that has influenced this node (`microsecond-clock.ts`). */

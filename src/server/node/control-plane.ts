@@ -361,6 +361,9 @@ function buildLossGossip({ options, below }: Base, peers: PeerParts, requests: P
   return lossGossip
 }
 
+/** With fewer operations in a heartbeat interval, a node's callers hardly notice a backup, and need not slow it down. */
+const CALLER_OPERATIONS_MIN = 5
+
 /** Gives the links this node's hello and its handler of requests. */
 function answerPeers(base: Base, built: ClusterParts, requests: PeerRequests): void {
   const { options, lifecycle, below, ownLevel, endedRuns } = base
@@ -381,5 +384,11 @@ function answerPeers(base: Base, built: ClusterParts, requests: PeerRequests): v
   const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
   const isUnwritable = (): boolean =>
     storage.writeObstacle !== null || storage.space.wasFull || options.disk?.isHung === true
-  attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, handler, serving, isUnwritable })
+  let operations = 0
+  const hasCallers = (): boolean => {
+    const before = operations
+    operations = lifecycle.countOperations()
+    return operations - before >= CALLER_OPERATIONS_MIN
+  }
+  attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, handler, serving, isUnwritable, hasCallers })
 }

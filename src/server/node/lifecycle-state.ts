@@ -25,6 +25,8 @@ export interface LifecycleState {
   readonly pauses: Pauses
   /** The number of client requests in flight. */
   inFlight: number
+  /** See `NodeApi.followCallers`. */
+  countOperations: () => number
   /** Whether peers may be answered. */
   readonly serving: () => boolean
   /** Whether new requests should be sent here. Unlike `whyNotServing`, it heeds an announced shutdown and the disk. */

@@ -41,6 +41,7 @@ export class NodeLifecycle implements LifecycleState {
   readonly steadyTime: SteadyTime
   readonly pauses: Pauses
   inFlight = 0
+  countOperations = (): number => 0
   readonly #options: NodeOptions
   readonly #fatalListeners: ((error: QuorateError) => void)[] = []
   readonly #servingListeners: ((components: Components) => void)[] = []

@@ -137,6 +137,14 @@ export class QuorateNode implements NodeApi {
   readonly allSupport = (feature: Feature): boolean =>
     this.lifecycle.components?.featureLevels.allSupport(feature) ?? false
 
+  followCallers(countOperations: () => number): void {
+    this.lifecycle.countOperations = countOperations
+  }
+
+  get hasPeerWithCallers(): boolean {
+    return this.lifecycle.components?.links.hasPeerWithCallers ?? false
+  }
+
   nowMs(): number {
     return this.#options.clock.now()
   }

@@ -98,8 +98,8 @@ export interface HeartbeatFrame {
   /** Rumors and a member table delta (cluster/gossip/gossip-bytes.ts). Absent if there is nothing new. */
   readonly gossip?: Uint8Array
   /**
-   * Bits that say which end of the link is slow, and whether the sender is unwritable (link/slow-members.ts). Absent if
-   * none is set. Needs feature level 3.
+   * Bits that say which end of the link is slow, and whether the sender is unwritable or has callers
+   * (link/slow-members.ts). Absent if none is set. Needs feature level 3.
    */
   readonly slowness?: number
 }

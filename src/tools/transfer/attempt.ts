@@ -9,7 +9,7 @@ import { isHeaderText } from '../command/header-text.ts'
 import { escapeText, quote } from '../command/text.ts'
 
 /** Asks a node to serve other requests first. */
-export const LOW_PRIORITY = { priority: 'u=7' } as const
+const LOW_PRIORITY = { priority: 'u=7' } as const
 
 /** What all attempts of a connection share. */
 export interface Cluster {

@@ -47,12 +47,11 @@ export function askForPage(
   { bucket, prefix, levels, cursor }: ReaderOptions,
   limit: number,
   flags = '',
-  headers: Readonly<Record<string, string>> = {},
 ): Promise<Answer> {
   const query = new URLSearchParams({ ...(prefix && { prefix }), ...(cursor && { cursor }) })
   if (limit <= PAGE_KEYS_MAX) query.set('limit', String(limit))
   const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}${flags}`
-  return connection.ask(({ index }) => ({ method: 'GET', path, headers: { ...headers, ...headersOf(levels, index) } }))
+  return connection.ask(({ index }) => ({ method: 'GET', path, headers: headersOf(levels, index) }))
 }
 
 export async function listPage(

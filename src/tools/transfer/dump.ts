@@ -81,6 +81,7 @@ async function copyAllOrDifference(request: Request, env: Environment): Promise<
 async function copy(request: Request, env: Environment): Promise<void> {
   const { destination, layout, options } = request
   await using connection = await env.connect()
+  connection.hasLowPriority = true
   if (layout.base !== undefined) refuseForeignBase(layout.base, connection.clusterId)
   if (destination.type === 'file') await refuseUnknownBuckets(destination.path, { ...request, connection })
   await using output = await openOutput(destination, layout.job(connection.clusterId), options.resume === true, env)

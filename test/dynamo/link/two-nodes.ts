@@ -102,6 +102,7 @@ export class World {
       observeTime: (time) => void node.observed.push(time),
       synced: () => 0,
       isUnwritable: () => false,
+      hasCallers: () => false,
       onSynced: () => {},
       digests: () => ({ members: `members-of-${name}`, settings: `settings-of-${name}` }),
       onHeartbeatDigests: (member, members, settings) => node.digests.push(`${member} ${members} ${settings}`),

@@ -64,6 +64,19 @@ test.for([
   },
 )
 
+test("a batch gives way for as long as a peer's callers go on", async () => {
+  const slices: number[] = []
+  const queue = new LowPriorityBatches(
+    NODE_EVENT_LOOP,
+    () => 0,
+    () => slices.length < 3,
+  )
+  const done = queue.run(range(1000), async (slice) => void slices.push(slice.length))
+  await vi.runAllTimersAsync()
+  await done
+  expect(slices).toEqual([16, 16, 16, 952])
+})
+
 test('a batch runs at full speed once the other callers have stopped', async () => {
   const [slices] = await slicesOf([{ keys: 1000, sliceMs: 30 }], 0)
   expect(slices?.map(({ keys }) => keys.length)).toEqual([16, 16, 968])

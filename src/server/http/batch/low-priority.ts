@@ -2,8 +2,8 @@
 // backup's pages ask for it too, and each is one slice.
 //
 // A request waits behind all the operations in progress, on its coordinator and on each replica, and a few batches keep
-// hundreds in progress. So while this node serves other callers, such batches take turns, one slice of keys at a time,
-// and each slice is followed by a pause. Otherwise they run at full speed.
+// hundreds in progress. So while this node or a peer serves other callers, such batches take turns, one slice of keys
+// at a time, and each slice is followed by a pause. Otherwise they run at full speed.
 //
 // A slice has at least as many keys as the other callers had operations during the turn before it, so that a heavy load
 // does not starve an import.
@@ -12,7 +12,7 @@ import type { EventLoop } from '../../service/admission.ts'
 
 export const SLICE_KEYS_MIN = 16
 /** Listing this many keys with their values costs about as much as one operation. */
-export const LISTED_KEYS_PER_OPERATION = 24
+export const LISTED_KEYS_PER_OPERATION = 12
 /** The node counts as serving others for this long after it has noticed one of their operations. */
 export const SERVING_MS = 100
 /** A batch takes turns for at most this long, so that it ends in time even with slow replicas. */
@@ -37,6 +37,7 @@ const PAGE_TURN: Turn = { msMax: 100, pauseRatio: 3 }
 export class LowPriorityBatches {
   readonly #loop: EventLoop
   readonly #countOthers: () => number
+  readonly #hasPeerWithCallers: () => boolean
   /** The result of `countOthers` when the last turn began, and the time. */
   #before = { others: 0, at: -Infinity }
   #servingUntil = -Infinity
@@ -44,7 +45,8 @@ export class LowPriorityBatches {
   #lastTurn: Promise<void> = Promise.resolve()
 
   /** `countOthers` returns the number of operations so far that had the usual priority. */
-  constructor(loop: EventLoop, countOthers: () => number) {
+  constructor(loop: EventLoop, countOthers: () => number, hasPeerWithCallers: () => boolean = () => false) {
+    this.#hasPeerWithCallers = hasPeerWithCallers
     this.#loop = loop
     this.#countOthers = countOthers
   }
@@ -79,7 +81,8 @@ export class LowPriorityBatches {
     const endTurn = await this.#takeTurn()
     const beganAt = loop.monotonic()
     const others = this.#takeOthers(beganAt)
-    if (beganAt >= this.#servingUntil || beganAt >= giveWayUntil) {
+    const isServingOthers = beganAt < this.#servingUntil || this.#hasPeerWithCallers()
+    if (!isServingOthers || beganAt >= giveWayUntil) {
       endTurn()
       return work(Infinity)
     }

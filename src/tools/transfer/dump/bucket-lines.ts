@@ -8,7 +8,6 @@
 import { lineOf } from '../../../support/export-record.ts'
 import { expectJson, jsonBody } from '../../command/answers.ts'
 import { flagAt, jsonObject, type JsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
-import { LOW_PRIORITY } from '../attempt.ts'
 import { askForPage, fractionAt, PAGE_KEYS_MAX, type ReaderOptions, readResults } from '../bucket-reader.ts'
 import type { Connection } from '../connection.ts'
 import { valuesIn } from '../key-store.ts'
@@ -74,13 +73,7 @@ async function fetchPage(
   request: PageRequest,
   limit: number,
 ): Promise<Page> {
-  const answer = await askForPage(
-    connection,
-    { ...options, cursor: request.cursor },
-    limit,
-    queryOf(request),
-    LOW_PRIORITY,
-  )
+  const answer = await askForPage(connection, { ...options, cursor: request.cursor }, limit, queryOf(request))
   const page = pageIn(answer)
   if (page !== null) return page
   const listed = expectJson(answer, 'keys')

@@ -7,7 +7,7 @@ import { CommandError } from '../../command/exit-status.ts'
 import { flagAt, jsonObject, type JsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
 import { escapeText, quote } from '../../command/text.ts'
 import type { ExportRecord } from '../../../support/export-record.ts'
-import { explain, LOW_PRIORITY } from '../attempt.ts'
+import { explain } from '../attempt.ts'
 import { fractionAt, PAGE_KEYS_MAX, type ReaderOptions } from '../bucket-reader.ts'
 import type { Connection } from '../connection.ts'
 import { valuesIn } from '../key-store.ts'
@@ -205,7 +205,7 @@ async function pageOf(
   let blocked: PageReply | undefined
   let giveUpAt: number | undefined
   const last = await connection.retry(async (attempt) => {
-    const response = await attempt.send({ method: 'GET', path, headers: LOW_PRIORITY })
+    const response = await attempt.send({ method: 'GET', path })
     // The holder that blocks the snapshot may be this very node, and waiting for it can use up `--retry-for`.
     reply = blocked
     if (!response.ok) return [response]

@@ -36,6 +36,7 @@ export async function importFromRedis(
   if (primaries > 1) env.note(`the source is a cluster, so its ${primaries} primaries are read in turn`)
   if (options.dryRun) return dryRun(address, survey, options, env)
   await using connection = await env.connect()
+  connection.hasLowPriority = true
   const target = await targetOf(connection, address.database, options.bucket, env.warn)
   const { valueBytesMax = VALUE_BYTES_MAX, hasSets } = target
   const input = new RedisInput(address, survey, { match: options.match, valueBytesMax, hasSets, isDryRun: false }, env)
