@@ -23,6 +23,7 @@ const KINDS = {
   'member-slow': { severity: 'warning', isInWarnings: false },
   'removal-scheduled': { severity: 'warning', isInWarnings: false },
   'removal-blocked': { severity: 'warning', isInWarnings: false },
+  'doubtful-setting': { severity: 'warning', isInWarnings: false },
   'change-waiting': { severity: 'warning', isInWarnings: true },
   'rebuild-waiting': { severity: 'warning', isInWarnings: true },
   'removal-running': { severity: 'warning', isInWarnings: false },

@@ -67,6 +67,8 @@ export interface NodeOptions {
   readonly disk: Disk | null
   /** Finds the directories in this node's data directory whose processes have left the cluster. */
   readonly abandonedDirectories?: () => readonly string[]
+  /** The warnings about this node's settings that are to be findings. */
+  readonly doubtfulSettings?: readonly { readonly message: string; readonly advice: string }[]
   readonly random: Random
   readonly logger: Logger
   /** If omitted, no spans are created, and a client's trace context is passed on to peers. */

@@ -1,9 +1,10 @@
-// Builds the error and warning messages about a setting's value.
+// Builds the error about an invalid value, and the parts that it shares with the warnings of `doubts/`.
 
-import { showValue } from './messages.ts'
+import { MASK, showPath, showValue } from './messages.ts'
 import { parseItem, parseValue, splitList } from './parse-value.ts'
 import type { Candidate, Violation } from './sources.ts'
-import { unquote } from './units.ts'
+import { straySyntaxOf } from './stray-syntax.ts'
+import { parseSize, unquote } from './units.ts'
 
 /** A shorter secret would occur in other values by chance. */
 const SECRET_LENGTH_MIN = 4
@@ -13,26 +14,27 @@ export function invalidValue(candidate: Candidate, all: readonly Candidate[]): V
   const { setting } = candidate
   const culprit = invalidItem(candidate) ?? candidate.given
   const text = typeof culprit === 'string' ? culprit : ''
-  const isHidden = candidate.confidential || secretsOf(all).some((secret) => text.includes(secret))
-  const got = isHidden ? '' : ` (got ${showValue(culprit)})`
-  const usesTls = (setting.address === 'listen' || setting.address === 'peer') && /^https:/i.test(unquote(text))
-  const hint = usesTls ? '; leave out https://, because --tls-cert and --secret turn TLS on' : ''
+  const got = mayBeSecret(text, candidate, all) ? '' : ` (got ${showValue(culprit)})`
+  const hint = hintOf(candidate, text)
   return { setting: setting.name, message: `${sourceOf(candidate)} must be ${setting.expected}${got}${hint}` }
 }
 
-/** A secret or a path is taken literally, even where that looks like an accident of the file that it came from. */
-export function literalValueWarnings(candidate: Candidate): string[] {
-  const { setting, given } = candidate
-  if (!setting.verbatim || typeof given !== 'string') return []
-  if (unquote(given) !== given.trim())
-    return [`${sourceOf(candidate)} is enclosed in quotes, which count as part of its value`]
-  if (/^\uFFFD\uFFFD.?\0/s.test(given))
-    return [
-      `${sourceOf(candidate)} seems to be UTF-16 but is read as UTF-8, so it differs from the same text elsewhere`,
-    ]
-  if (!setting.secret && given.includes('\uFFFD'))
-    return [`${sourceOf(candidate)} contains bytes that are not UTF-8, which are read as U+FFFD; save it as UTF-8`]
-  return []
+/** Names the likely cause of an invalid value, if there is one. */
+function hintOf({ setting, given }: Candidate, culprit: string): string {
+  if ((setting.address === 'listen' || setting.address === 'peer') && /^https:/i.test(unquote(culprit)))
+    return '; leave out https://, because --tls-cert and --secret turn TLS on'
+  if (setting.name === 'memory' && parseSize(culprit) !== null) return '; the memory budget is --memory-bytes-max'
+  const stray = typeof given === 'string' ? straySyntaxOf(unquote(given)) : null
+  return stray === null ? '' : `; it ${stray}`
+}
+
+/** Shows a path that was derived from `candidate`, unless it may hold a secret. */
+export function shownPath(path: string, candidate: Candidate, all: readonly Candidate[]): string {
+  return mayBeSecret(path, candidate, all) ? MASK : showPath(path)
+}
+
+function mayBeSecret(text: string, { confidential }: Candidate, all: readonly Candidate[]): boolean {
+  return confidential || secretsOf(all).some((secret) => text.includes(secret))
 }
 
 /** `--port`, `QUORATE_PORT` or `quorate.json: port`. */

@@ -3,7 +3,12 @@
 
 import Value from 'typebox/value'
 import { parseAddress } from './address.ts'
-import { invalidValue, literalValueWarnings, sourceOf } from './diagnostics.ts'
+import { invalidValue, sourceOf } from './diagnostics.ts'
+import { addressDoubts } from './doubts/addresses.ts'
+import type { Doubt } from './doubts/doubt.ts'
+import { literalDoubts } from './doubts/literals.ts'
+import { quantityDoubts } from './doubts/quantities.ts'
+import { unusedDoubts } from './doubts/unused.ts'
 import { defaultMemoryBudget } from './memory-default.ts'
 import { parseValue } from './parse-value.ts'
 import { rulesBroken } from './rules.ts'
@@ -13,15 +18,17 @@ import { collect, type Candidate, type ConfigInput, type Provenance, type Violat
 export interface Configuration {
   readonly settings: Settings
   readonly provenance: Readonly<Record<SettingName, Provenance>>
+  /** The settings that are valid but can hardly be meant. */
+  readonly doubts: readonly Doubt[]
 }
 
 export type ConfigOutcome =
-  /** `warnings` are about values that are valid but probably not what was meant. */
-  | { readonly type: 'ok'; readonly configuration: Configuration; readonly warnings: readonly string[] }
+  | { readonly type: 'ok'; readonly configuration: Configuration }
   | { readonly type: 'violations'; readonly violations: readonly Violation[] }
 
 const DEFAULT: Provenance = { source: 'default', from: 'default' }
 const PRECEDENCE = ['flag', 'env', 'file', 'default']
+const DOUBT_RULES = [literalDoubts, addressDoubts, quantityDoubts, unusedDoubts]
 const PEER_PORT_DEFAULT = 7481
 /** The port setting that a listen address sets when it is written as `host:port`. */
 const PORT_OF: Partial<Record<SettingName, SettingName>> = { host: 'port', peerHost: 'peerPort' }
@@ -66,10 +73,11 @@ export function resolveConfig(input: ConfigInput): ConfigOutcome {
   violations.push(...rulesBroken(complete))
   if (violations.length > 0) return { type: 'violations', violations }
   const sources = Object.fromEntries(provenance) as Record<SettingName, Provenance> // one for each setting, see above
+  const { env, workingDirectory = '/' } = input
+  const doubts = DOUBT_RULES.flatMap((rule) => rule({ settings: complete, candidates, winners, env, workingDirectory }))
   return {
     type: 'ok',
-    configuration: Object.freeze({ settings: freeze(complete), provenance: Object.freeze(sources) }),
-    warnings: winners.flatMap(literalValueWarnings),
+    configuration: Object.freeze({ settings: freeze(complete), provenance: Object.freeze(sources), doubts }),
   }
 }
 

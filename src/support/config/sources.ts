@@ -4,9 +4,10 @@
 import { codeOf, messageOf } from '../../errors.ts'
 import type { MemoryLimit } from './memory-default.ts'
 import { quote, showPath } from './messages.ts'
-import { nearest } from './nearest.ts'
 import { isServiceLink } from './service-links.ts'
 import { SETTINGS, type Setting, type SettingName } from './settings.ts'
+import { HOME, straySyntaxOf } from './stray-syntax.ts'
+import { meantName } from './suggestions.ts'
 import { parseJson } from './text-file.ts'
 import { unquote } from './units.ts'
 
@@ -35,6 +36,8 @@ export interface Candidate {
    * mistake.
    */
   readonly confidential: boolean
+  /** Whether the config file has the field more than once. `given` is then the last value. */
+  readonly isRepeated?: boolean
 }
 
 export interface ConfigInput {
@@ -47,6 +50,8 @@ export interface ConfigInput {
   readonly readText: (path: string, encoding: 'utf8' | 'detect') => string
   /** The default node name. */
   readonly hostname: string
+  /** The directory at which relative paths start. Only warnings use it. */
+  readonly workingDirectory?: string
   readonly memoryLimit?: MemoryLimit
 }
 
@@ -114,7 +119,7 @@ function fromEnvironment(setting: Setting, env: ReadonlyMap<string, string>, inp
   } catch (error) {
     // The variable may hold the secret itself instead of a path.
     const file = setting.secret && !looksLikePath(path) ? 'the file that it names' : showPath(path)
-    return failed(setting.name, `${fileVariable}: ${file} cannot be read (${reason(error)})`)
+    return failed(setting.name, `${fileVariable}: ${file} cannot be read (${reason(error)})${hintOnPath(path)}`)
   }
   // An empty file is an error, unlike an empty variable: a node without its secret would accept any peer.
   if (content === '') return failed(setting.name, `${fileVariable}: ${showPath(path)} is empty`)
@@ -127,9 +132,16 @@ function checkVariableName(name: string): Collected {
   const variables = SETTINGS.map(({ env }) => env)
   if (variables.includes(stem) || [...variables, ...OTHER_ENV].includes(name) || name.startsWith(OTHER_ENV_PREFIX))
     return NOTHING
-  const known = [...variables, ...OTHER_ENV].map((variable) => variable.slice(ENV_PREFIX.length))
-  const near = nearest(stem.slice(ENV_PREFIX.length), known)
-  const meant = near === null ? null : ENV_PREFIX + near + (variables.includes(ENV_PREFIX + near) ? suffix : '')
+  // The name of a line such as `QUORATE_SECRET: abc=` holds the value.
+  const [word = ''] = /^[\w.-]*/.exec(name) ?? []
+  if (word !== name) {
+    const cause = `${word} is followed by ${quote(name.charAt(word.length))} in the name of a variable`
+    return failed(word, `${cause}; write ${word}=VALUE, without spaces or quotes around the name`)
+  }
+  const known = [...variables, 'QUORATE_CONFIG'].map((variable) => variable.slice(ENV_PREFIX.length))
+  const near = meantName(stem.slice(ENV_PREFIX.length), known)
+  const takesSuffix = near !== null && variables.includes(ENV_PREFIX + near) && !near.endsWith(FILE_SUFFIX)
+  const meant = near === null ? null : ENV_PREFIX + near + (takesSuffix ? suffix : '')
   return failed(showPath(name), `${showPath(name)} is set, but there is no such setting${advice(meant)}`)
 }
 
@@ -143,7 +155,7 @@ function fromConfigFile(input: ConfigInput): Collected {
   } catch (error) {
     if (/^\W*\{/.test(path))
       return failed('config', '--config and QUORATE_CONFIG take the path of a JSON file, not the JSON itself')
-    return failed('config', `${file} cannot be read (${reason(error)})`)
+    return failed('config', `${file} cannot be read (${reason(error)})${hintOnPath(path)}`)
   }
   if (text.trim() === '') return failed('config', `${file} is empty; a config file without settings holds {}`)
   const json = parseJson(text)
@@ -156,15 +168,20 @@ function fromConfigFile(input: ConfigInput): Collected {
   const { value } = json
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     return failed('config', `${file} is not a JSON object`)
-  return merge(Object.entries(value).map(([key, given]) => fromProperty(file, key, given)))
+  return merge(Object.entries(value).map(([key, given]) => fromProperty(file, text, key, given)))
 }
 
-function fromProperty(file: string, key: string, given: unknown): Collected {
+function fromProperty(file: string, text: string, key: string, given: unknown): Collected {
   if (key === '$schema') return NOTHING
   const setting = SETTINGS.find(({ name }) => name === key)
-  if (setting !== undefined) return found(setting, { source: 'file', from: file }, given)
+  if (setting !== undefined) {
+    // Inside a JSON string, the closing quote would follow a backslash.
+    const isRepeated = text.split(new RegExp(`"${key}"\\s*:`)).length > 2
+    const { candidates } = found(setting, { source: 'file', from: file }, given)
+    return { candidates: candidates.map((candidate) => ({ ...candidate, isRepeated })), violations: [] }
+  }
   const names = SETTINGS.map(({ name }) => name)
-  const meant = nearest(key.replace(ENV_PREFIX, ''), names)
+  const meant = meantName(key.replace(ENV_PREFIX, ''), names)
   return failed(showPath(key), `${file}: there is no setting ${quote(key)}${advice(meant)}`)
 }
 
@@ -186,7 +203,15 @@ function looksLikePath(text: string): boolean {
   return /^(~|\.{0,2})\/[\w./-]+$|^[\w./-]+\.[a-z]{3,6}$/.test(unquote(text))
 }
 
+function hintOnPath(path: string): string {
+  const stray = HOME.test(unquote(path)) ? 'starts with a home directory that no shell has expanded' : null
+  const cause = stray ?? straySyntaxOf(unquote(path))
+  return cause === null ? '' : `; the path ${cause}`
+}
+
 function advice(meant: string | null): string {
+  if (meant !== null && /auth_?file$/i.test(meant))
+    return ` (did you mean ${meant}? It names the file that "quorate token create" writes)`
   return meant === null ? ' ("quorate start --help" lists the settings)' : ` (did you mean ${meant}?)`
 }
 

@@ -178,6 +178,10 @@ describe('messages', () => {
     ['QUORATE_MEMORY_MAX', 'QUORATE_MEMORY_BYTES_MAX'],
     ['QUORATE_SECERT_FILE', 'QUORATE_SECRET_FILE'],
     ['QUORATE_HEARTBEAT', 'QUORATE_HEARTBEAT_MS'],
+    ['QUORATE_SEEDS', 'QUORATE_JOIN'],
+    ['QUORATE_PEERS', 'QUORATE_JOIN'],
+    ['QUORATE_ADMIN_TOKEN_FILE', 'QUORATE_AUTH_FILE'],
+    ['QUORATE_CLUSTER_SECRET', 'QUORATE_SECRET'],
   ])('suggest a variable for %s', async (name, meant) => {
     expect(await refusal([], { [name]: '1' })).toContain(`did you mean ${meant}?`)
   })
@@ -192,6 +196,33 @@ describe('messages', () => {
   it('suggest a flag, and nothing for a name that is near none', async () => {
     expect(await refusal(['--peer-prot=1'])).toContain('Did you mean --peer-port?')
     expect(await refusal([], { QUORATE_XY: '1' })).not.toContain('did you mean')
+  })
+
+  it('suggest only what a node reads', async () => {
+    expect(await refusal(['--seeds', 'a'])).toContain('Did you mean --join?')
+    expect(await refusal(['--config', file('{"peers": []}')])).toContain('did you mean join?')
+    for (const name of ['QUORATE_URLS', 'QUORATE_PROXI', 'QUORATE_TLS_CAS'])
+      expect(await refusal([], { [name]: '1' })).not.toMatch(/mean QUORATE_(URL|PROXY|TLS_CA)\?/)
+  })
+
+  it.each<[string[], Env, string]>([
+    [['config', `--secret ${SECRET}`], {}, '--secret and what follows it are one argument'],
+    [[`config --secret ${SECRET}`], {}, 'config and what follows it are one argument'],
+    [[`--secret=${SECRET}`], {}, 'begin them with "start --data /data"'],
+    [['--join', 'a'], {}, 'an option follows its command'],
+    [['quorate', 'config'], {}, '"quorate" is given twice'],
+    [['config', '--secret', '=', SECRET], {}, 'spaces around ='],
+    [['config', `QUORATE_SECRET=${SECRET}`], {}, 'belongs in the environment'],
+    [['config'], { 'QUORATE_PORT ': ' 1' }, 'write QUORATE_PORT=VALUE, without spaces'],
+    [['config'], { [`QUORATE_SECRET: ${SECRET}`]: '' }, 'write QUORATE_SECRET=VALUE'],
+    [['config'], { QUORATE_JOIN: 'a,b # seeds' }, 'it has a # comment'],
+    [['config'], { QUORATE_NAME: '${HOSTNAME}' }, 'no shell has expanded'],
+    [['config'], { QUORATE_SECRET_FILE: '~/secret' }, 'no shell has expanded'],
+    [['config'], { QUORATE_MEMORY: '4G' }, '--memory-bytes-max'],
+  ])('name the cause in %j %j', async (argv, env, cause) => {
+    const { status, stderr } = await runCli(argv, { env })
+    expect([status, stderr]).toEqual([2, expect.stringContaining(cause)])
+    expect(stderr).not.toContain(SECRET)
   })
 
   it('name the wrong item of a list, and say why https is refused', async () => {

@@ -33,6 +33,22 @@ test.skipIf(IPV6_LOOPBACK === undefined)('nodes form a cluster over IPv6, with o
   for (const node of nodes) expect(node.stderr).not.toContain('beyond loopback')
 })
 
+test('a doubtful setting is in the log, and is a finding at the other members too, unless it is the secret', async () => {
+  const base = await freeBasePort(1)
+  const common = { memory: true, secret: '/run/secrets/quorate', partitions: 8 } as const
+  const first = new StartedNode({ ...common, name: 'a', port: base, 'peer-port': base + 1, advertise: '0.0.0.0' })
+  const second = new StartedNode({ ...common, name: 'b', join: `127.0.0.1:${base + 1}` })
+  for (const url of await Promise.all([first.ready(), second.ready()])) {
+    await vi.waitFor(async () => {
+      const { findings } = (await (await fetch(`${url}/v1/cluster`)).json()) as { findings: { code: string }[] }
+      expect(findings.filter(({ code }) => code === 'doubtful-setting')).toMatchObject([
+        { members: ['a'], message: expect.stringContaining('--advertise names 0.0.0.0') as unknown },
+      ])
+    }, WITHIN_MS)
+  }
+  expect(first.stderr).toMatch(/--secret looks like the path[^]*--advertise names 0.0.0.0/)
+})
+
 test('port 0 becomes a port that is neither taken, nor chosen twice, nor one that Linux hands out', async () => {
   const any = { host: '127.0.0.1', port: 0, hostFlag: '--host', portFlag: '--port' }
   const first = await choosePort(any)

@@ -26,6 +26,13 @@ async function refusing(onRequest = (): void => {}) {
   return { url: node.url, tokens: () => node.seen.map(({ headers }) => headers.authorization?.replace('Bearer ', '')) }
 }
 
+test('the quotes of an env file are no part of the token or of its path', async () => {
+  const { url, tokens } = await refusing()
+  await runCli(['cluster', '--url', url], { env: { QUORATE_TOKEN: '"one"' } })
+  await runCli(['cluster', '--url', url], { env: { QUORATE_TOKEN: '""', QUORATE_TOKEN_FILE: `'${tokenFile('two')}'` } })
+  expect([...new Set(tokens())]).toEqual(['one', 'two'])
+})
+
 test('the file counts after --token and QUORATE_TOKEN, and may be UTF-16', async () => {
   const { url, tokens } = await refusing()
   const env = { QUORATE_URL: url, QUORATE_TOKEN_FILE: tokenFile(Buffer.from('\ufefffile\r\n', 'utf16le')) }

@@ -5,6 +5,7 @@
 import type { Command, Option } from 'commander'
 import { UsageError } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
+import { editDistance } from '../../../support/config/nearest.ts'
 import { parseBoolean } from '../../../support/config/units.ts'
 import { suggestionsFor } from './suggestions.ts'
 
@@ -48,7 +49,10 @@ function scan(program: Command, argv: readonly string[]): Scan {
       const [, flag = word, inline] = /^(--[^=]+)=(.*)$/s.exec(word) ?? []
       const option = findOption(command, flag)
       // Commander reports the unknown option. The words after it cannot be classified as values or operands.
-      if (option === undefined) break
+      if (option === undefined) {
+        if (command === program) refuseOptionWithoutCommand(program, word, argv)
+        break
+      }
       const takesNext = option.required && inline === undefined
       uses.push({ command, option, at, value: takesNext ? argv[at + 1] : inline })
       if (takesNext) at++
@@ -56,6 +60,21 @@ function scan(program: Command, argv: readonly string[]): Scan {
     else if (word !== 'help') command = subcommand(command, word) ?? command
   }
   return { command, uses, operands }
+}
+
+/**
+ * Arguments of a container replace the image's whole command, so they often lack `start`. Only the flag is shown, because
+ * its value may be a secret.
+ */
+function refuseOptionWithoutCommand(program: Command, word: string, argv: readonly string[]): void {
+  const flag = /^--[\w-]+/.exec(word)?.[0]
+  if (flag === undefined || argv.includes('--help') || argv.includes('-h')) return
+  const own = ['--help', ...program.options.flatMap(({ long }) => long ?? [])]
+  if (own.some((long) => editDistance(flag, long, 1) <= 1)) return
+  throw new UsageError(
+    `error: unknown option '${flag}'; an option follows its command, as in "quorate start --port 7480"\n` +
+      'In a container, the arguments replace the whole command, so begin them with "start --data /data".',
+  )
 }
 
 /** `status` is the default subcommand, so its options may follow its parent's name. */
@@ -68,6 +87,11 @@ function findOption(command: Command, flag: string): Option | undefined {
 function subcommand(parent: Command, word: string): Command | undefined {
   const names = parent.commands.map((one) => one.name())
   if (names.includes(word)) return parent.commands[names.indexOf(word)]
+  const [first = '', ...others] = word.trim().split(/\s+/)
+  if (others.length > 0 && names.includes(first))
+    throw new UsageError(`error: ${first} and what follows it are one argument; give each word as an item of its own`)
+  if (word === parent.name() && parent.parent === null)
+    throw new UsageError(`error: "${word}" is given twice; in a container, begin the arguments with the command`)
   const prefix = parent.parent === null ? '' : `${parent.name()} `
   const meant = names.includes(word.toLowerCase()) ? [prefix + word.toLowerCase()] : suggestionsFor(parent.name(), word)
   if (meant.length === 0 && parent.parent === null) return undefined

@@ -5,6 +5,7 @@ import { closeSync, openSync, readSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { Option, type Command } from 'commander'
 import { UsageError } from '../../command/exit-status.ts'
+import { warningOf } from '../../../support/config/doubts/doubt.ts'
 import { defaultMemoryBudget } from '../../../support/config/memory-default.ts'
 import { resolveConfig, type Configuration } from '../../../support/config/resolve.ts'
 import { SETTINGS, type Setting, type SettingKind, type SettingName } from '../../../support/config/settings.ts'
@@ -67,10 +68,11 @@ export function configurationOf(command: Command, io: CommandIo): Configuration 
     configFile: config ?? (io.env['QUORATE_CONFIG'] || null),
     readText: (path, encoding) => (encoding === 'utf8' ? readBytes(path).toString() : decodeText(readBytes(path))),
     hostname: hostname(),
+    workingDirectory: workingDirectory(),
     memoryLimit: { ...machineMemory(), nodes: memorySharedBy },
   })
   if (outcome.type === 'ok') {
-    for (const warning of [...warnings, ...outcome.warnings]) warn(io, warning)
+    for (const warning of [...warnings, ...outcome.configuration.doubts.map(warningOf)]) warn(io, warning)
     return outcome.configuration
   }
   const { violations } = outcome
@@ -78,6 +80,15 @@ export function configurationOf(command: Command, io: CommandIo): Configuration 
     violations.length === 1 ? 'A setting cannot be used:' : `${violations.length} settings cannot be used:`
   const lines = [heading, ...violations.map((violation) => `  ${violation.message}`)]
   throw new UsageError(lines.join('\n'), nodeFlags(command).json ? { violations } : undefined)
+}
+
+/** A node whose paths are absolute can run in a directory that has been deleted. */
+function workingDirectory(): string {
+  try {
+    return process.cwd()
+  } catch {
+    return '/'
+  }
 }
 
 /** Reads to the end instead of trusting the file's size, because the path may name a pipe. */

@@ -1,7 +1,7 @@
-// Keeps secrets out of the usage errors of commands that take one.
+// Keeps secrets out of the usage errors of commands that take one, and names the cause instead of repeating the words.
 
 import type { Command } from 'commander'
-import { nearest } from '../../../support/config/nearest.ts'
+import { meantName } from '../../../support/config/suggestions.ts'
 
 /**
  * Commander repeats the words that it does not understand, as in `--secrte=…` or `--secret two words`. They may be a
@@ -17,10 +17,23 @@ export function hideValuesInUsageErrors(command: Command): Command {
 }
 
 function withoutValues(text: string, command: Command): string {
-  const flag = /^error: unknown option '(--[^=\s']*|-[^-])/.exec(text)?.[1]
-  if (flag === undefined)
-    return text.replace(/(too many arguments.*? but got \d+):.*/s, '$1; put a value with spaces in quotes.\n')
   const known = command.options.flatMap(({ long }) => long ?? [])
-  const meant = nearest(flag, known)
+  const [, flag, next = ''] = /^error: unknown option '(--[^=\s']*|-[^-])(.?)/s.exec(text) ?? []
+  if (flag === undefined)
+    return text.replace(/(too many arguments.*? but got \d+):(.*)/s, (_, start: string, excess: string) => {
+      return `${start}; ${adviceOnExcess(excess, command)}.\n`
+    })
+  if (known.includes(flag) && /\s/.test(next))
+    return `error: ${flag} and what follows it are one argument; write ${flag}=VALUE, or give each as an item of its own\n`
+  const meant = meantName(flag, known)
   return `error: unknown option '${flag}'\n${meant === null ? '' : `(Did you mean ${meant}?)\n`}`
+}
+
+/** `excess` lists the arguments that no option has taken. */
+function adviceOnExcess(excess: string, command: Command): string {
+  const values: unknown[] = Object.values(command.opts()).flat()
+  if (values.includes('=') || values.includes('')) return 'leave out the spaces around ='
+  if (/^ QUORATE_\w+=/.test(excess)) return 'a variable belongs in the environment, not among the arguments'
+  if (/^ #/.test(excess)) return 'this shell passes a # comment on as arguments'
+  return 'put a value with spaces in quotes'
 }

@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { flushCompileCache } from 'node:module'
 import { type Command, Option } from 'commander'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
+import type { Configuration } from '../../../support/config/resolve.ts'
 import type { Settings } from '../../../support/config/settings.ts'
 import { QuorateError } from '../../../errors.ts'
 import { standardOutputs, type StandardOutputs } from '../../../server/io/line-writer.ts'
@@ -45,7 +46,7 @@ export function register(command: Command, io: CommandIo): void {
     .action(async ({ withParent = false, member }: StartFlags) => {
       const orders = member === undefined ? null : await receiveOrders()
       if (member !== undefined && orders === null) throw new UsageError('--member needs a supervisor; use --processes')
-      const settings = orders?.settings ?? settingsOf(command, io)
+      const { settings, doubts } = orders ?? startConfiguration(command, io)
       // A closed pipe or a full disk behind stdout or stderr must not end the node.
       const outputs = standardOutputs()
       let node: ComposedNode | undefined
@@ -54,14 +55,16 @@ export function register(command: Command, io: CommandIo): void {
         if (count > 1) {
           const { supervise } = await import('../processes/supervisor.ts')
           using stop = stopRequests(io, withParent)
-          return await explained(supervise(settings, count, io.env, outputs, stop.promise))
+          return await explained(supervise({ settings, doubts }, count, io.env, outputs, stop.promise))
         }
         const { composeNode } = await import('../startup/compose-node.ts')
         // Flushing blocks, so it runs before anything listens. Node would flush only at exit, too late for nodes that
         // start meanwhile.
         flushCompileCache()
         const own = orders?.settings ?? { ...settings, processes: 1 }
-        node = await explained(composeNode(own, packageVersion(), outputs.stderr, orders?.shared ?? null))
+        node = await explained(
+          composeNode({ settings: own, doubts }, packageVersion(), outputs.stderr, orders?.shared ?? null),
+        )
         // Changing a flag invalidates the precompiled code of Node's own modules, so those are loaded first.
         tuneEngine()
         await runNode(node, own, io, outputs, stopRequests(io, withParent || orders !== null), orders ? report : null)
@@ -73,11 +76,11 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-function settingsOf(command: Command, io: CommandIo): Settings {
+function startConfiguration(command: Command, io: CommandIo): Configuration {
   const configuration = configurationOf(command, io)
   const warning = renamedHostWarning(configuration)
   if (warning !== null) warn(io, warning)
-  return configuration.settings
+  return configuration
 }
 
 /** Resolves with the reason to stop. Disposing restores the default handling of SIGTERM and SIGINT. */

@@ -5,6 +5,7 @@ import { UsageError } from '../../command/exit-status.ts'
 import { readNamedFile } from '../../command/file-errors.ts'
 import { quote } from '../../command/text.ts'
 import { decodeText } from '../../../support/config/text-file.ts'
+import { unquote } from '../../../support/config/units.ts'
 import { type CommandIo, warn } from '../terminal/command-io.ts'
 import { proxyOf } from './proxy-address.ts'
 import { tokenFromFile } from './token-file.ts'
@@ -18,14 +19,14 @@ export interface CredentialFlags {
 
 /** A path, or the certificates themselves. */
 export function caOf(flags: CredentialFlags, io: CommandIo): string | null {
-  return (flags.tlsCa ?? io.env['QUORATE_TLS_CA']) || null
+  return (flags.tlsCa ?? variableOf('QUORATE_TLS_CA', io)) || null
 }
 
 export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credentials {
   const token = tokenOf(flags, io)
   const ca = caOf(flags, io)
   const { tlsName } = flags
-  const proxy = (flags.proxy ?? io.env['QUORATE_PROXY'] ?? '').trim()
+  const proxy = (flags.proxy ?? variableOf('QUORATE_PROXY', io)).trim()
   return {
     ...(token !== '' && { token }),
     ...(ca !== null && { ca: ca.includes('-----BEGIN ') ? ca : readCa(ca) }),
@@ -36,14 +37,19 @@ export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credential
 
 /** Empty if there is none. An empty `--token` overrides the variables too. */
 function tokenOf(flags: CredentialFlags, io: CommandIo): NonNullable<Credentials['token']> {
-  const token = (flags.token ?? io.env['QUORATE_TOKEN'] ?? '').trim()
+  const token = (flags.token ?? variableOf('QUORATE_TOKEN', io)).trim()
   if (!/^[\x21-\x7e]*$/.test(token)) {
     const source = flags.token === undefined ? 'QUORATE_TOKEN' : '--token'
     throw new UsageError(`${source} is not a token: it has a space, or a character outside printable ASCII`)
   }
-  const path = io.env['QUORATE_TOKEN_FILE']
+  const path = variableOf('QUORATE_TOKEN_FILE', io)
   const isGiven = flags.token !== undefined || token !== ''
   return isGiven || !path ? token : tokenFromFile(path, (line) => warn(io, line))
+}
+
+/** Drops the quotes that an env file leaves around a value. Empty if the variable is unset. */
+function variableOf(name: string, io: CommandIo): string {
+  return unquote(io.env[name] ?? '')
 }
 
 function readCa(path: string): string {

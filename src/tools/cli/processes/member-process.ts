@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { escapeText } from '../../command/text.ts'
+import type { Doubt } from '../../../support/config/doubts/doubt.ts'
 import type { Settings } from '../../../support/config/settings.ts'
 import type { RingSummary } from '../../../server/node/status/ring-summary.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
@@ -22,6 +23,8 @@ export interface SharedPorts {
 
 export interface MemberOrders {
   readonly settings: Settings
+  /** Only the first member gets them, so that they are reported once for the node. */
+  readonly doubts: readonly Doubt[]
   readonly shared: SharedPorts
 }
 

@@ -3,6 +3,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { EXIT } from '../../command/exit-status.ts'
+import type { Configuration } from '../../../support/config/resolve.ts'
 import type { Settings } from '../../../support/config/settings.ts'
 import { InvariantError, onBug } from '../../../errors.ts'
 import { NODE_EVENT_LOOP } from '../../../server/http/guards/overload.ts'
@@ -82,7 +83,7 @@ const LAST_ANSWERS_MS = 500
  * `config` if the data directory, the client address, the auth file or the certificate cannot be used.
  */
 export async function composeNode(
-  settings: Settings,
+  { settings, doubts }: Pick<Configuration, 'settings' | 'doubts'>,
   version: string,
   log: LineWriter,
   shared: SharedPorts | null,
@@ -138,6 +139,7 @@ export async function composeNode(
       }),
       disk,
       abandonedDirectories: () => abandonedDirectories(settings),
+      doubtfulSettings: doubts.filter(({ isFinding }) => isFinding),
       random,
       logger,
       ...(tracer !== null && { tracer }),
