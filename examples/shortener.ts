@@ -29,7 +29,7 @@ app.get<{ Params: { code: string } }>('/:code(^[\\w-]{12}$)', async (request, re
 const url = await app.listen({ host: '127.0.0.1', port: Number(process.env['PORT'] ?? 3000) })
 console.log(`Listening on ${url}. Try:
   curl ${url} -H 'Content-Type: application/json' -d '{"url": "https://example.com/a/long/path"}'
-  curl -i <the link in the response>`)
+  curl -i LINK_IN_THE_RESPONSE`)
 
 // Exiting stops the local cluster and deletes its data.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit())

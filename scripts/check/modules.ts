@@ -26,6 +26,7 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
     'binary-keys',
     'silence',
     'semaphore',
+    'shell-word',
   ],
   core: null,
   errors: null,
@@ -44,7 +45,7 @@ export interface AllowedImports {
 }
 
 /** Importable from everywhere. */
-export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned']
+export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned', 'shell-word']
 
 /** The one file that may compute the name of an import, because the user names the module. */
 export const LOADS_USER_CODE = 'src/tools/cli/merge-simulation.ts'
@@ -94,6 +95,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   'prefix-scope': { values: ['binary-keys'], packages: [], nodeModules: false },
   silence: { values: [], packages: [], nodeModules: false },
   semaphore: { values: [], types: ['ports'], packages: [], nodeModules: false },
+  'shell-word': { values: [], packages: [], nodeModules: false },
   main: { values: ['cli'], packages: [], nodeModules: false },
   core: { values: [], packages: ['xxhash-wasm'], nodeModules: false },
   capacity: { values: ['core'], packages: [], nodeModules: false },

@@ -1,8 +1,8 @@
 # Prometheus and Grafana beside a cluster, on its network; for Swarm as for Compose. Optional: nothing depends on it.
 #
 #   export GRAFANA_PASSWORD=…
-#   docker stack deploy -c monitoring.yml -c secure.yml monitoring    # Swarm, on a manager
-#   docker compose -p monitoring -f monitoring.yml up -d              # one machine
+# On a manager of a swarm:  docker stack deploy -c monitoring.yml -c secure.yml monitoring
+# On one machine:           docker compose -p monitoring -f monitoring.yml up -d
 #
 # Grafana listens on port 3000 of every host. Its user `admin` can send any request to the nodes, and the default password is `admin`.
 # Only the first start reads GRAFANA_PASSWORD.

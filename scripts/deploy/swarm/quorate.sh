@@ -7,6 +7,8 @@
 #   QUORATE_TOKEN        the token of the `quorate` command, with the scope admin
 #   QUORATE_URL          where that command finds the nodes (default: quorate:7480)
 
+[ -n "${BASH_VERSION-}" ] || { echo 'These functions need Bash. Run "bash", and source this file there.' >&2; return 1; }
+
 : "${QUORATE_STACK_FILE:=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)/stack.yml}"
 
 # retry COMMAND…: runs a docker command that changes a service or a node, up to 10 times while Swarm answers "update out of sequence".
@@ -48,7 +50,7 @@ token() {
 # certificate [NAME…]: issues the nodes' certificate for `quorate` and any further host names, valid for a year. The first call also
 # creates the authority, ca.pem, that clients trust.
 certificate() (
-  local names=DNS:quorate name key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes)
+  local names=DNS:quorate name key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -pkeyopt ec_param_enc:named_curve -nodes)
   for name; do names+=,DNS:$name; done
   umask 077
   cd "${QUORATE_CREDENTIALS:?export it first}" || return

@@ -5,6 +5,7 @@
 import { constants, type Dirent } from 'node:fs'
 import { access, chmod, mkdir, readdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { shellWord } from '../../support/shell-word.ts'
 import { QuorateError } from '../../errors.ts'
 import { syncParents } from './sync-folder.ts'
 import { describeCode, systemCode } from './system-error.ts'
@@ -120,8 +121,8 @@ async function causeOf(code: string, path: string, subject: string): Promise<str
       if (existing.path !== resolve(subject))
         return `${facts}. Give this user access to it, or choose another path with --data`
       return existing.uid === user
-        ? `${facts}. Restore the owner's permissions (chmod -R u+rwX ${path})`
-        : `${facts}. Run the node as the owner or, if no node is using the directory, change the owner (chown -R ${user} ${path})`
+        ? `${facts}. Restore the owner's permissions (chmod -R u+rwX ${shellWord(path)})`
+        : `${facts}. Run the node as the owner or, if no node is using the directory, change the owner (chown -R ${user} ${shellWord(path)})`
     }
     case 'EROFS':
       return `${reason}. Mount it writable, or choose another path with --data`

@@ -7,6 +7,7 @@ import {
   type HttpResponse,
   PROBLEM_TYPE_PREFIX,
 } from '../../clients/client/transport/http.ts'
+import { shellWord } from '../../support/shell-word.ts'
 import type { NodeResponse } from '../../clients/client/api/types.ts'
 import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from '../../clients/client/errors/wrong-port.ts'
 import { CommandError, EXIT } from './exit-status.ts'
@@ -87,7 +88,7 @@ function describe(answer: Answer, problem: JsonObject, code: string): string {
     lines.push('  the command line takes the token from --token or QUORATE_TOKEN, or else QUORATE_TOKEN_FILE')
   if (detail !== null && /\bQuorate-[RW]:/.test(detail))
     lines.push('  on the command line, Quorate-R is -r and Quorate-W is -w')
-  if (code === 'tls-required') lines.push(`  use --url ${answer.origin.replace('http:', 'https:')}`)
+  if (code === 'tls-required') lines.push(`  use --url ${shellWord(answer.origin.replace('http:', 'https:'))}`)
   const outcome = textAt(problem, 'outcome')
   if (outcome === 'unknown' && code !== 'members-unreachable')
     lines.push('  the write may or may not appear later; retry it with the same --idempotency-key')

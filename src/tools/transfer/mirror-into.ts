@@ -5,6 +5,7 @@
 // Invariant: a state that names both generations is stored before the first key is written. A target that holds keys
 // without such a state was filled by something else.
 
+import { shellWord } from '../../support/shell-word.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { holdsKeys } from './bucket-reader.ts'
@@ -26,7 +27,7 @@ export async function lookUpNamedTarget(connection: Connection, source: Bucket, 
   const target = await lookUpBucket(connection, name)
   if (!isConfigured)
     throw new CommandError(
-      `the bucket ${quote(name)} is not configured; create it with the settings that it should have, such as: quorate bucket ${quote(name)} n=3 ${pairsOf(source, ['conflict', ...KEPT_SETTINGS])}`,
+      `the bucket ${quote(name)} is not configured; create it with the settings that it should have, such as: quorate bucket ${shellWord(name)} n=3 ${pairsOf(source, ['conflict', ...KEPT_SETTINGS])}`,
     )
   if (target.settings['conflict'] !== source.settings['conflict'])
     throw new CommandError(
@@ -91,7 +92,8 @@ function warnOfLostSettings(source: Bucket, target: Bucket, warn: Warn): void {
   const name = quote(target.name)
   const unset = KEPT_SETTINGS.filter((setting) => !target.settings[setting])
   const pairs = pairsOf(source, unset)
-  if (pairs !== '') warn(`${name} lacks settings of the source; to keep them, run: quorate bucket ${name} ${pairs}`)
+  if (pairs !== '')
+    warn(`${name} lacks settings of the source; to keep them, run: quorate bucket ${shellWord(target.name)} ${pairs}`)
   warnOfOtherQuorums(source, target, warn)
   if (source.settings['durability'] === 'durable' && target.settings['durability'] !== 'durable')
     warn(
@@ -111,7 +113,7 @@ function warnOfOtherQuorums(source: Bucket, target: Bucket, warn: Warn): void {
     escapeText(differing.map((setting) => `${setting}=${String(valueOf(setting))}`).join(' '))
   const name = quote(target.name)
   warn(
-    `${name} has other quorums than the source: ${pairs((setting) => target.settings[setting])}; if the applications rely on the source's, run: quorate bucket ${name} ${pairs(wanted)}`,
+    `${name} has other quorums than the source: ${pairs((setting) => target.settings[setting])}; if the applications rely on the source's, run: quorate bucket ${shellWord(target.name)} ${pairs(wanted)}`,
   )
 }
 

@@ -1,5 +1,6 @@
 // Sets up a mirror: checks both buckets, and finds the stored position from which `mirror-loop.ts` continues.
 
+import { shellWord } from '../../support/shell-word.ts'
 import { CommandError, UsageError } from '../command/exit-status.ts'
 import { hintsWarning } from '../command/hints-warning.ts'
 import { escapeText, quote } from '../command/text.ts'
@@ -93,7 +94,7 @@ async function lookUpSource({ connection, ask }: Side, { bucket, into }: MirrorO
   const afterMove = into === undefined ? '' : '\nif it was deleted after its move, this mirror is no longer needed'
   if (!source.settings['changesSeconds'])
     throw new CommandError(
-      `${name} does not exist in the source, or has no change feed; if the name is right, run this there: quorate bucket ${name} changesSeconds=1d${afterMove}`,
+      `${name} does not exist in the source, or has no change feed; if the name is right, run this there: quorate bucket ${shellWord(bucket)} changesSeconds=1d${afterMove}`,
     )
   return source
 }

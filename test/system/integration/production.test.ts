@@ -29,11 +29,11 @@ interface Status {
   readonly warnings: readonly string[]
 }
 
-/** The page's shell blocks. The first line of each says where it runs. */
+/** The page's shell blocks. The line above each says where it runs. */
 const BLOCKS = PAGE.split(/^## /m).flatMap((section) =>
-  [...section.matchAll(/^```sh\n(.*)\n([^]*?)^```$/gm)].map(([, where = '', commands = '']) => ({
+  [...section.matchAll(/^(.*)\n\n```sh\n([^]*?)^```$/gm)].map(([, where = '', commands = '']) => ({
     heading: section.slice(0, section.indexOf('\n')),
-    names: where === '# On each machine' ? NAMES : [where.replace('# On ', '')],
+    names: where === 'On each machine:' ? NAMES : [where.replace(/^On `(.*)`:$/, '$1')],
     commands,
   })),
 )

@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
+import { shellWord } from '../../../support/shell-word.ts'
 import type { Member } from '../api/types.ts'
 import type { Polled } from '../state/feed.ts'
 import { Store, useStore } from '../state/store.ts'
@@ -86,7 +87,7 @@ export function Progress({ polled, member }: { polled: Polled; member?: string }
         {awaited.map((one) => (
           <Notice tone="info">
             {one.member} will be replaced once {one.with} joins. Start it with the settings of the other nodes and{' '}
-            <code>{`--name ${one.with} --join ${contact?.peerAddress}`}</code>.
+            <code>{`--name ${one.with} --join ${shellWord(contact?.peerAddress ?? 'HOST')}`}</code>.
           </Notice>
         ))}
       </Card>

@@ -1,5 +1,6 @@
 // The Members screen: each member with the changes that it allows, and the progress of the current change.
 
+import { shellWord } from '../../../support/shell-word.ts'
 import { isAdmin } from '../api/scopes.ts'
 import type { Identity, Member } from '../api/types.ts'
 import { findingsWith } from '../overview/health.ts'
@@ -71,8 +72,8 @@ export function MembersScreen({ polled, identity }: { polled: Polled; identity: 
         <div class="thirds">
           <Card title="Add a member">
             <p class="note">
-              Start a node with <code>quorate start --join {contact?.peerAddress}</code>, or any member’s peer address.
-              It appears here and receives its share of the data.
+              Start a node with <code>quorate start --join {shellWord(contact?.peerAddress ?? 'HOST')}</code>, or any
+              member’s peer address. It appears here and receives its share of the data.
             </p>
           </Card>
           <Card title="Leave">

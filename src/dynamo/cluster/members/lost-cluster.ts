@@ -13,6 +13,7 @@
 // Invariant: once it has detected the loss, the node serves nothing, also after a restart on the same directory under
 // the same cluster name.
 
+import { shellWord } from '../../../support/shell-word.ts'
 import { MalformedBytes } from '../../../core/bytes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import { QuorateError, reportIfBug } from '../../../errors.ts'
@@ -123,10 +124,10 @@ export class LostCluster implements ForeignPeers {
     const written = `${keys} ${keys === 1 ? 'key' : 'keys'} written to the new cluster`
     const cause = `${self} started without data and is in a new cluster, but ${peer} lists it as a member of cluster ${clusterId}, so it has stopped serving.`
     if (!storage.durable)
-      return `${cause} To rejoin and rebuild, restart it with --join ${address}. It has no disk, so that discards ${written}.`
+      return `${cause} To rejoin and rebuild, restart it with --join ${shellWord(address)}. It has no disk, so that discards ${written}.`
     return (
       `${cause} Its data directory is kept, with ${written}. ` +
-      `To rejoin and rebuild, move the directory aside and start ${self} with --join ${address}. ` +
+      `To rejoin and rebuild, move the directory aside and start ${self} with --join ${shellWord(address)}. ` +
       'To read those keys, or to keep the new cluster, start it on this directory with a different --cluster name.'
     )
   }

@@ -1,6 +1,8 @@
 // Repeats a client's input in an error message. Invariant: the result has no control characters, so it is safe to
 // print.
 
+import { shellWord } from '../../../support/shell-word.ts'
+
 const QUOTED_CHARS_MAX = 80
 
 /** A scalar as JSON, cut off after `QUOTED_CHARS_MAX` characters; an array or object by its kind. */
@@ -21,8 +23,7 @@ export function printable(text: string): string {
 
 /** The command that changes a bucket's setting, for a POSIX shell. */
 export function bucketCommand(bucket: string, setting: string): string {
-  const name = /^[\w.:@-]+$/.test(bucket) ? bucket : `'${printable(bucket).replaceAll("'", "'\\''")}'`
-  return `quorate bucket ${bucket.startsWith('-') ? '-- ' : ''}${name} ${setting}`
+  return `quorate bucket ${bucket.startsWith('-') ? '-- ' : ''}${shellWord(bucket)} ${setting}`
 }
 
 /** A header's name with its usual capitals, such as `Quorate-TTL`. */

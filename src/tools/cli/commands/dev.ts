@@ -10,7 +10,9 @@ import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { formatAddress, parseAddress } from '../../../support/config/address.ts'
 import { defaultMemoryBudget } from '../../../support/config/memory-default.ts'
 import { MASK } from '../../../support/config/messages.ts'
+import { HOME } from '../../../support/config/stray-syntax.ts'
 import { parseBoolean, parseDuration } from '../../../support/config/units.ts'
+import { shellWord } from '../../../support/shell-word.ts'
 import { messageOf } from '../../../errors.ts'
 import { machineMemory } from '../../../server/io/machine-memory.ts'
 import { ChildNode, type ChildNodePlan, type Exit, HOST, loopbackFlags } from '../processes/child-node.ts'
@@ -79,6 +81,11 @@ export function register(command: Command, io: CommandIo): void {
         throw new UsageError('dev takes only options, as in "quorate dev --nodes 3" or "npm start -- --nodes 3"')
       if (flags.memory && flags.data !== undefined) throw new UsageError('give --data or --memory, not both')
       const folder = flags.memory ? mkdtempSync(join(tmpdir(), 'quorate-dev-')) : resolve(flags.data ?? './.quorate')
+      if (HOME.test(flags.data ?? ''))
+        warn(
+          io,
+          `no shell has expanded the start of --data, so the data is in ${folder}; move it, and write an absolute path`,
+        )
       try {
         await runCluster(folder, await plans(folder, flags, [...passedOptions(flags), ...startOptions], io), io, flags)
       } finally {
@@ -236,7 +243,7 @@ async function runCluster(
     const warning = checkAbsentMembers(summary, {
       started,
       count: flags.nodes,
-      folder: quoted(shortPath(folder)),
+      folder: shellWord(shortPath(folder)),
     })
     if (warning !== null) warn(io, warning)
     const lines = await Promise.all(serving.map((node) => node.ready))
@@ -323,18 +330,13 @@ function printExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void
       `${node.plan.name} (pid ${node.pid}) ${how}; its log is ${shortPath(node.plan.logFile)}`,
     ),
   )
-  printStatus(io, `  to restart it: ${COMMAND} start ${withoutSecrets(node.plan.args).map(quoted).join(' ')}`)
+  printStatus(io, `  to restart it: ${COMMAND} start ${withoutSecrets(node.plan.args).map(shellWord).join(' ')}`)
 }
 
 function withoutSecrets(args: readonly string[]): string[] {
   return args.map((word, index) =>
     args[index - 1] === '--secret' ? MASK : word.replace(/^(--secret=).*/s, `$1${MASK}`),
   )
-}
-
-/** Quotes a word for a POSIX shell. */
-function quoted(word: string): string {
-  return /^[\w./:,=@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
 function tryNext(
@@ -345,26 +347,27 @@ function tryNext(
   { env }: CommandIo,
 ): string {
   const origin = (index: number): string => readyLines[index % nodes.length]?.split(' ')[2] ?? ''
-  const url = (index: number): string => quoted(origin(index))
+  const url = (index: number): string => shellWord(origin(index))
   const last = nodes.at(-1)
   const kept = memory ? 'in memory only' : `in ${shortPath(resolve(last?.plan.logFile ?? '', '..'))}`
   const authFile = settingOf(last?.plan.args ?? [], '--auth-file', env['QUORATE_AUTH_FILE'])
   const certificate = settingOf(last?.plan.args ?? [], '--tls-cert', env['QUORATE_TLS_CERT'])
-  const curl = `curl${certificate === null ? '' : ` --cacert ${quoted(certificate)}`}${authFile === null ? '' : ' -H "Authorization: Bearer $QUORATE_TOKEN"'}`
-  const redis = `redis-cli${certificate === null ? '' : ` --tls --cacert ${quoted(certificate)}`}${authFile === null ? '' : ' -a "$QUORATE_TOKEN"'}`
+  const curl = `curl${certificate === null ? '' : ` --cacert ${shellWord(certificate)}`}${authFile === null ? '' : ' -H "Authorization: Bearer $QUORATE_TOKEN"'}`
+  const redis = `redis-cli${certificate === null ? '' : ` --tls --cacert ${shellWord(certificate)}`}${authFile === null ? '' : ' -a "$QUORATE_TOKEN"'}`
   const sentinels = nodes.flatMap(({ plan }) => Number(settingOf(plan.args, '--sentinel-port', undefined)) || [])
   const isRefusing = settingOf(last?.plan.args ?? [], '--new-buckets', env['QUORATE_NEW_BUCKETS']) === 'refuse'
   const creating = isRefusing ? `  ${curl} -X PUT ${url(0)}/v1/buckets/greetings -d '{"conflict": "lww"}'\n` : ''
   const killing =
     nodes.length > 2
-      ? `  kill -9 ${last?.pid}   # kills ${last?.plan.name}; reads and writes still work\n`
-      : '  # with three or more nodes, you can kill one and keep reading and writing\n'
+      ? `Kill ${last?.plan.name}, and reads and writes still work:\n  kill -9 ${last?.pid}\n`
+      : 'With three or more nodes, you can kill one and keep reading and writing.\n'
   return (
-    `\n${nodes.length === 1 ? 'One node serves' : `${nodes.length} nodes serve`}, data ${kept}. Try:\n${creating}` +
+    `\n${nodes.length === 1 ? 'One node serves' : `${nodes.length} nodes serve`}, data ${kept}.\n` +
+    `Write a key, read it through another node, see which nodes store it, and use the Redis protocol:\n${creating}` +
     `  ${curl} -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day' -H 'Quorate-Context: latest'\n` +
-    `  ${curl} -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
-    `  ${curl} -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
-    `  ${redis} -p ${settingOf(nodes[0]?.plan.args ?? [], '--resp-port', undefined)} incr visits   # the Redis protocol\n` +
+    `  ${curl} -i ${url(1)}/v1/kv/greetings/hello\n` +
+    `  ${curl} -s ${url(0)}/v1/ring/greetings/hello\n` +
+    `  ${redis} -p ${settingOf(nodes[0]?.plan.args ?? [], '--resp-port', undefined)} incr visits\n` +
     `${isComplete ? killing : ''}\nConsole:       ${origin(0)}/console\nAPI reference: ${origin(0)}/docs\n` +
     (sentinels.length > 0 ? `Sentinel ports for Redis clients: ${sentinels.join(', ')}\n` : '') +
     `Ctrl-C stops the cluster.\n`

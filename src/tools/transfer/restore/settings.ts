@@ -1,6 +1,7 @@
 // Gives the buckets of a backup their settings in the target cluster. All buckets are checked before any is changed.
 
 import { isDeepStrictEqual } from 'node:util'
+import { shellWord } from '../../../support/shell-word.ts'
 import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
@@ -180,7 +181,7 @@ export async function configureTargets(
 function warningOfChanges({ bucket, changes }: Target): string {
   const name = quote(bucket.name)
   const pairs = escapeText(changes.map(({ setting, from }) => `${setting}=${textOf(from)}`).join(' '))
-  return `the backup has replaced settings of ${name}; to get them back, run: quorate bucket ${name} ${pairs}`
+  return `the backup has replaced settings of ${name}; to get them back, run: quorate bucket ${shellWord(bucket.name)} ${pairs}`
 }
 
 /** Returns the origin of the node that made the change. */
