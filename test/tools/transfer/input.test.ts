@@ -323,6 +323,41 @@ describe('tables', () => {
     expect((await read(text, options)).items[0]).toBe(first)
   })
 
+  test.each([
+    '3f9a61c0-7b2e-4d58-9c41-0a6e5d27b83f,Harbour\n4f9a61c0-7b2e-4d58-9c41-0a6e5d27b83f,Mill\n',
+    'Harbour,2026-05-10 09:30:00.000+0000\nMill,2026-05-11 09:30:00.000+0000\n',
+    'ann@example.com,name\nbob@example.com,Bob\n',
+    'ann,NULL\nbob,7\n',
+    'ann,Oslo\nbob,Paris\n',
+    'ann,Oslo\n',
+  ])('the first row of %j is taken as the header with a warning, which an option ends', async (text) => {
+    const rows = text.split('\n').length - 1
+    const aboutHeader = async (options: Options): Promise<unknown> => {
+      const { items, notices } = await read(text, options)
+      return [items.length, notices.filter((notice) => notice.includes('header'))]
+    }
+    expect(await aboutHeader({})).toEqual([rows - 1, matching(/^line 1 .* not imported.*--columns/)])
+    expect(await aboutHeader({ headerLine: 1 })).toEqual([rows - 1, []])
+    expect(await aboutHeader({ columns: ['a', 'b'] })).toEqual([rows, []])
+  })
+
+  test('a header is doubted if the key option names a number, and not if its names speak for it', async () => {
+    expect((await read('1,ann\n2,bob\n', { rule: ruleOfFields(['1']) })).notices).toEqual(matching(/holds "1"/))
+    expect((await read('id,2026-01-01\na,1\n', BY_ID)).notices).toEqual([])
+    for (const text of ['city,people\nOslo,700\n', 'user_id,city\nann,Oslo\n'])
+      expect((await read(text)).notices).toEqual(matching(/has no "key"/))
+  })
+
+  test('a broken first row is not skipped in silence', async () => {
+    expect((await read('"a "b" c",d\nkey,n\nx,1\n')).notices).toEqual(matching(/header is taken from line 2/))
+  })
+
+  test('a file of Redis commands is no table and no JSON', async () => {
+    for (const text of ['SET a 1\nHSET b c "d,e"\nPFADD f g\n', '*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n'])
+      expect(await read(text)).toMatchObject({ items: [], error: expect.stringContaining('--pipe') as unknown })
+    expect((await read('Set name,key\nblue,a\n')).items).toHaveLength(1)
+  })
+
   test('a missing key column is reported once, with the columns that exist', async () => {
     expect((await read(TABLE, BY_ID)).error).toContain('no column "id", only "key", "name", "note"')
   })

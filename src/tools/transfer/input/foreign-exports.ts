@@ -1,5 +1,5 @@
-// Recognizes the JSON exports of etcd and Consul. Their values are in base64, which no option of an import decodes, so
-// the advice is a jq filter that turns them into the lines of an export.
+// Recognizes the files of other stores that an import cannot read. The JSON exports of etcd and Consul hold base64, so
+// the advice is a jq filter that turns them into the lines of an export. Redis commands go to the Redis port.
 
 import { isRecord } from '../../../clients/client/operations.ts'
 
@@ -25,6 +25,21 @@ export function conversionAdvice(value: unknown): string | null {
   const format = FORMATS.find(({ fields }) => fields.every((field) => field in entry))
   if (format === undefined || !isBase64(entry['value'] ?? entry['Value'] ?? '')) return null
   return `the input looks like ${format.name}, whose values are in base64; convert it and import the result: jq -c '${format.filter}' FILE > keys.jsonl`
+}
+
+export const REDIS_COMMANDS =
+  'the input is a list of Redis commands; send it to the Redis port of a node (--resp-port), as in "redis-cli -p 7482 --pipe < FILE"'
+
+const REDIS_COMMAND =
+  /^(?:(?:select|[hm]?m?set(?:nx|ex)?|psetex|[lr]push|[sz]add|h?(?:incr|decr)(?:by)?|p?expire(?:at)?|del|append) +\S|(?:multi|exec|flushdb|flushall)$)/i
+
+/** Takes the start of a file. The commands are in the Redis protocol, as in an append-only file, or one to a line. */
+export function isRedisCommands(text: string): boolean {
+  if (/^\*\d+\r?\n\$\d+\r?\n/.test(text)) return true
+  const lines = text.split(/[\r\n]+/, 20).filter((line) => !/^\s*(?:#|$)/.test(line))
+  const commands = lines.filter((line) => REDIS_COMMAND.test(line.trim()))
+  // The list of commands is not complete.
+  return commands[0] === lines[0] && 2 * commands.length > lines.length
 }
 
 function isBase64(value: unknown): boolean {

@@ -3,9 +3,10 @@
 import { jsonObject, parseJson } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
 import type { ExportRecord } from '../../../support/export-record.ts'
+import { shellWord } from '../../../support/shell-word.ts'
 import { ByteWindow } from './byte-window.ts'
 import { toUtf8 } from './decoding.ts'
-import { conversionAdvice } from './foreign-exports.ts'
+import { conversionAdvice, isRedisCommands, REDIS_COMMANDS } from './foreign-exports.ts'
 import { type BadItem, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
 import { readJson } from './json-reader.ts'
 import { looksLikeTable } from './table-layout.ts'
@@ -106,10 +107,6 @@ function keyAdvice({ value }: Item): string {
   return names.length === 0 ? '' : `; --key-field takes one of ${names.slice(0, 20).map(quote).join(', ')}`
 }
 
-function shellWord(text: string): string {
-  return /^[\w.-]+$/.test(text) ? text : quote(text)
-}
-
 async function itemsOf(
   window: ByteWindow,
   options: InputOptions,
@@ -146,6 +143,7 @@ async function isTable(window: ByteWindow, named: Format | undefined): Promise<b
   const text = sample.toString('utf8', 0, 16_384)
   if (/^\s*(?:\[\s*)?\{\s*"/.test(text)) return false
   if (isNamedTable || /^"?sep=/i.test(text)) return true
+  if (isRedisCommands(text)) throw needsOption(REDIS_COMMANDS)
   if (/^\s*</.test(text))
     throw needsOption('the input looks like XML or HTML; import reads JSON, JSON Lines, CSV and TSV')
   const lines = text.split(/[\r\n]+/, 20).filter((line) => line.trim() !== '')

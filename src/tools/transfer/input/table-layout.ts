@@ -3,7 +3,9 @@
 // decide. Where two readings are equally good, the user is asked for an option.
 
 import { isUtf8 } from 'node:buffer'
+import { shellWord } from '../../../support/shell-word.ts'
 import { quote } from '../../command/text.ts'
+import { headerDoubt } from './header-doubt.ts'
 import { needsOption, NOT_DECODABLE, type Notify } from './item.ts'
 import { type Dialect, type Quoting, type Row, sampleRows } from './table-rows.ts'
 
@@ -37,6 +39,8 @@ const NUMBER = /^[-+]?\d[\d.,]*$/
 
 interface Reading {
   readonly delimiter: string
+  /** The first line with text, even if that is not a valid row. */
+  readonly firstLine: number | undefined
   /** The rows that are not empty. */
   readonly rows: readonly Row[]
   /** The most common number of cells in a row. */
@@ -64,7 +68,7 @@ export async function layoutOf(
   const reading = bestOf(await Promise.all(delimiters.map((one) => readingOf(sample, line, one, options))), options)
   if (reading.rows.length === 0) return null
   const header = headerOf(reading, options)
-  if (header !== null && options.headerLine === undefined && header !== reading.rows[0])
+  if (header !== null && options.headerLine === undefined && header.line !== reading.firstLine)
     notify(`the header is taken from line ${header.line}, and the text above it is skipped; --header-line changes that`)
   if (header !== null && options.columns === undefined && !isUtf8(header.bytes))
     throw needsOption(`line ${header.line}, the header: ${NOT_DECODABLE}`)
@@ -74,6 +78,12 @@ export async function layoutOf(
     const where = options.columns === undefined ? `the header on line ${header?.line}` : '--columns'
     const advice = `rename one, or name all columns with --columns a,b,… --header-line ${header?.line ?? 1}`
     throw needsOption(`${where} has the duplicate column ${quote(twice)}; ${advice}`)
+  }
+  if (header !== null && options.headerLine === undefined) {
+    const wanted = header === reading.keyed ? (options.keyColumns ?? ['key']) : []
+    const keyCells = wanted.flatMap((name) => names[columnOf(names, name)] ?? [])
+    const doubt = headerDoubt(header, reading.rows.slice(reading.rows.indexOf(header) + 1), keyCells)
+    if (doubt !== null) notify(doubt)
   }
   // A header written as "a, b, c" shows that the spaces around delimiters are layout.
   const gaps = header?.bytes.toString().trim().split(reading.delimiter).slice(1, names.length) ?? []
@@ -97,14 +107,15 @@ export function usedWidth({ cells }: Row): number {
 async function readingOf(sample: Buffer, line: number, delimiter: string, options: TableOptions): Promise<Reading> {
   const { quoting = 'double', headerLine = 0 } = options
   const all = await sampleRows(sample, line, { delimiter, quoting, isPadded: true }, headerLine)
-  const rows = all.filter((row) => usedWidth(row) > 0)
+  const filled = all.filter((row) => row.type === 'bad' || usedWidth(row) > 0)
+  const rows = filled.filter((row) => row.type === 'row')
   const wanted = options.keyColumns ?? ['key']
   const keyed = rows.slice(0, options.headerLine === undefined ? TITLE_ROWS_MAX : 1).find(({ cells }) => {
     const names = cells.map((cell) => cell.trim())
     return wanted.length > 0 && wanted.every((name) => columnOf(names, name) >= 0)
   })
   const [width, regular] = mostCommon(rows.map(({ cells }) => cells.length))
-  return { delimiter, rows, width, regular, keyed }
+  return { delimiter, firstLine: filled[0]?.line, rows, width, regular, keyed }
 }
 
 /** Returns the value and how often it occurs. The greater value wins a tie. */
@@ -127,7 +138,9 @@ function bestOf(readings: readonly Reading[], { likelyDelimiter, columns }: Tabl
   if (first === undefined) throw new Error('there is at least one delimiter')
   if (second === undefined) return first
   const both = `${quote(first.delimiter)} or ${quote(second.delimiter)}`
-  throw needsOption(`the delimiter of the table may be ${both}; name it, as in --delimiter '${second.delimiter}'`)
+  throw needsOption(
+    `the delimiter of the table may be ${both}; name it, as in --delimiter ${shellWord(second.delimiter)}`,
+  )
 }
 
 function headerOf({ rows, keyed }: Reading, { headerLine, columns, keyColumns }: TableOptions): Row | null {

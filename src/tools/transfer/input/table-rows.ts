@@ -51,15 +51,18 @@ export async function* readRows(window: ByteWindow, dialect: Dialect): AsyncGene
 }
 
 /** The first rows of `sample` from `fromLine` on, without those that cannot be read. `sample` starts at `line`. */
-export async function sampleRows(sample: Buffer, line: number, dialect: Dialect, fromLine: number): Promise<Row[]> {
+export async function sampleRows(
+  sample: Buffer,
+  line: number,
+  dialect: Dialect,
+  fromLine: number,
+): Promise<(Row | BadItem)[]> {
   const window = new ByteWindow(ReadableStream.from([sample]))
   window.line = line
   while (window.line < fromLine && (await window.fillTo(1))) await window.skipLine()
-  const rows: Row[] = []
-  let count = 0
+  const rows: (Row | BadItem)[] = []
   for await (const row of readRows(window, dialect)) {
-    if (row.type === 'row') rows.push(row)
-    if (++count === SAMPLE_ROWS_MAX) break
+    if (rows.push(row) === SAMPLE_ROWS_MAX) break
   }
   return rows
 }
