@@ -64,7 +64,7 @@ test('refuses what could harm a bucket, and stores nothing then', async () => {
     [['--into', CURSORS], 2, 'cursors'],
     [['--cursor-bucket', target], 2, 'cursors'],
     [['--new-source', 'id'], 2, 'does not go with'],
-    [['--into', 'none'], 1, 'quorate bucket "none" n=3 conflict=lww'],
+    [['--into', 'none'], 1, 'quorate bucket none n=3 conflict=lww'],
     [['--into', 'atomic'], 1, 'conflict=atomic'],
     [['--into', 'used', '--prune', '--from-start'], 1, 'is not empty'],
     [['--bucket', 'counters'], 1, 'restore --into'],

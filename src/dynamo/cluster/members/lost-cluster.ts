@@ -119,7 +119,7 @@ export class LostCluster implements ForeignPeers {
 
   #explain(evidence: string): string {
     const { storage, self } = this.#deps
-    const [peer, address, clusterId] = evidence.split(' ')
+    const [peer, address = '', clusterId] = evidence.split(' ')
     const keys = storage.memtable.totalKeys
     const written = `${keys} ${keys === 1 ? 'key' : 'keys'} written to the new cluster`
     const cause = `${self} started without data and is in a new cluster, but ${peer} lists it as a member of cluster ${clusterId}, so it has stopped serving.`

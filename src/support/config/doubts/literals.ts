@@ -28,7 +28,7 @@ function secretDoubts(candidate: Candidate, { settings }: Reading): Doubt[] {
     ? 'To read the secret from a file, name that file in QUORATE_SECRET_FILE.'
     : 'Give only the random text itself, and separate several secrets with commas.'
   return flaws.slice(0, 1).map((flaw) => ({
-    message: `${sourceOf(candidate)} ${flaw}. That very text is the cluster's secret.`,
+    message: `${sourceOf(candidate)} ${flaw}. The node uses that very text as its secret.`,
     advice: `${fix} ${ROTATE_SECRET}`,
     isFinding: false,
   }))

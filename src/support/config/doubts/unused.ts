@@ -7,6 +7,7 @@ import { quote } from '../messages.ts'
 import { editDistance } from '../nearest.ts'
 import { parseValue } from '../parse-value.ts'
 import { SETTINGS, type SettingName } from '../settings.ts'
+import type { Candidate } from '../sources.ts'
 import { type Doubt, type Reading, ROTATE_SECRET } from './doubt.ts'
 
 /** The settings that decide where a node's data is and which member of which cluster it is. */
@@ -20,6 +21,14 @@ const CAUTIONS: Partial<Record<SettingName | 'config', string>> = {
   secret: ROTATE_SECRET,
 }
 
+interface StorageChoice {
+  readonly candidate: Candidate
+  /** An absolute path, or null for memory. */
+  readonly directory: string | null
+  /** The directory as a message shows it, or `memory`. */
+  readonly place: string
+}
+
 export function unusedDoubts(reading: Reading): Doubt[] {
   return [
     ...overriddenStorage(reading),
@@ -31,12 +40,12 @@ export function unusedDoubts(reading: Reading): Doubt[] {
 
 /** The image's command has `--data`, so a container overrides the variable without its user writing any flag. */
 function overriddenStorage({ settings, candidates, workingDirectory }: Reading): Doubt[] {
-  const choices = candidates.flatMap((candidate) => {
+  const choices = candidates.flatMap((candidate): StorageChoice[] => {
     const value = parseValue(candidate.setting, candidate.given)
     const { name } = candidate.setting
     if (name === 'memory' && value === true) return [{ candidate, directory: null, place: 'memory' }]
     if (name !== 'data' || typeof value !== 'string') return []
-    const directory: string | null = resolve(workingDirectory, value)
+    const directory = resolve(workingDirectory, value)
     return [{ candidate, directory, place: shownPath(directory, candidate, candidates) }]
   })
   const used = settings.data === null ? null : resolve(workingDirectory, settings.data)
@@ -50,7 +59,7 @@ function overriddenStorage({ settings, candidates, workingDirectory }: Reading):
     {
       message: `${winner} overrides ${loser}, so the data is in ${flag.place} and not in ${other.place}.`,
       advice:
-        `To keep it there, remove ${loser}. To use ${other.place}, ${move}start the node without ${winner}; ` +
+        `If that is right, remove ${loser}. To use ${other.place}, ${move}start the node without ${winner}; ` +
         `in the image, make "start" the whole command.${loss}`,
       isFinding: other.directory !== null,
     },

@@ -34,6 +34,6 @@ function adviceOnExcess(excess: string, command: Command): string {
   const values: unknown[] = Object.values(command.opts()).flat()
   if (values.includes('=') || values.includes('')) return 'leave out the spaces around ='
   if (/^ QUORATE_\w+=/.test(excess)) return 'a variable belongs in the environment, not among the arguments'
-  if (/^ #/.test(excess)) return 'this shell passes a # comment on as arguments'
+  if (excess.startsWith(' #')) return 'this shell passes a # comment on as arguments'
   return 'put a value with spaces in quotes'
 }
