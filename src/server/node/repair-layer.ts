@@ -1,6 +1,6 @@
 // Builds the last layer of a node: anti-entropy, hinted handoff, tombstone GC and the scheduler that runs them.
 
-import { warningsOf } from '../../core/findings.ts'
+import { type Finding, warningsOf } from '../../core/findings.ts'
 import { LogRateLimiter } from '../../dynamo/link/log-rate-limiter.ts'
 import { AntiEntropy } from '../../dynamo/repair/anti-entropy.ts'
 import { ActorRetirement } from '../../dynamo/repair/actor-retirement.ts'
@@ -27,6 +27,7 @@ import type { LifecycleState } from './lifecycle-state.ts'
 import { RemovalNotices } from './membership/removal-notices.ts'
 import { RepairReports } from './status/repair-reports.ts'
 import { RepairScheduler } from './repair-scheduler.ts'
+import { settingFindings } from './status/doubtful-settings.ts'
 import { Experiments } from './status/experiments.ts'
 import { RepairSwitches } from './repair-switches.ts'
 import { hintReportOf } from './status/hint-status.ts'
@@ -40,6 +41,7 @@ export interface RepairLayer {
   readonly repairScheduler: RepairScheduler
   readonly repairSwitches: RepairSwitches
   readonly experiments: Experiments
+  readonly doubtfulSettings: readonly Finding[]
   readonly repairReports: RepairReports
   readonly cutoverProof: CutoverProof
   readonly absences: Absences
@@ -186,8 +188,9 @@ export function buildRepairLayer(
     progressFor: (member) => repairScheduler.progressFor(member),
   })
   const experiments = new Experiments(repairSwitches)
+  const doubtfulSettings = settingFindings(options)
   below.requests.register('stalls', (from) => {
-    const findings = [...repairScheduler.stalls, ...experiments.findings]
+    const findings = [...repairScheduler.stalls, ...experiments.findings, ...doubtfulSettings]
     // An older member shows its warnings to every token, so it gets the texts that name no bucket.
     return [options.name, from.name].every((member) => featureLevels.supports(member, 'findings'))
       ? { type: 'stalls', warnings: [], findings }
@@ -207,6 +210,7 @@ export function buildRepairLayer(
     repairScheduler,
     repairSwitches,
     experiments,
+    doubtfulSettings,
     repairReports,
     cutoverProof,
     absences,

@@ -28,7 +28,6 @@ import type { NodeOptions } from './options.ts'
 import type { RepairReports } from './status/repair-reports.ts'
 import type { RepairSwitches } from './repair-switches.ts'
 import { lossFinding, lossStatus } from './status/losses.ts'
-import { settingFindings } from './status/doubtful-settings.ts'
 import { stallsOf } from './status/stalls.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -395,7 +394,7 @@ export class RepairScheduler {
   }
 
   get stalls(): MemberFinding[] {
-    return [...stallsOf(this.#deps), ...settingFindings(this.#deps.options)]
+    return stallsOf(this.#deps)
   }
 
   get progress(): Progress {

@@ -37,6 +37,7 @@ export function healthOf(
     ...singleCopyFindings(state.members, buckets.configured, mayName),
     ...historyFindings(components, mayName),
     ...experiments.findings,
+    ...components.doubtfulSettings,
     ...stalls,
   ])
   return { findings, warnings: warningsOf(findings) }

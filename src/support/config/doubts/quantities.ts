@@ -17,7 +17,7 @@ const MEMORY_BYTES_MIN = 32 * 2 ** 20
 const BARE_NUMBER_MIN: Partial<Record<SettingName, number>> = {
   heartbeatMs: 20,
   failureTimeoutMs: 100,
-  clockBoundMs: 20,
+  clockBoundMs: 10,
   antiEntropyIntervalMs: 100,
   drainMs: 100,
   valueBytesMax: 17,

@@ -5,7 +5,6 @@ import { closeSync, openSync, readSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { Option, type Command } from 'commander'
 import { UsageError } from '../../command/exit-status.ts'
-import { warningOf } from '../../../support/config/doubts/doubt.ts'
 import { defaultMemoryBudget } from '../../../support/config/memory-default.ts'
 import { resolveConfig, type Configuration } from '../../../support/config/resolve.ts'
 import { SETTINGS, type Setting, type SettingKind, type SettingName } from '../../../support/config/settings.ts'
@@ -49,7 +48,7 @@ export function addSettingFlags(command: Command): Command {
     )
 }
 
-/** Prints warnings to stderr. Throws a CommandError that lists every violation. */
+/** The caller reports the doubts, because a node puts them in its log. Throws a CommandError that lists every violation. */
 export function configurationOf(command: Command, io: CommandIo): Configuration {
   const given = new Map<string, unknown>(Object.entries(command.opts()))
   const flags: Partial<Record<SettingName, string | boolean>> = {}
@@ -72,7 +71,7 @@ export function configurationOf(command: Command, io: CommandIo): Configuration 
     memoryLimit: { ...machineMemory(), nodes: memorySharedBy },
   })
   if (outcome.type === 'ok') {
-    for (const warning of [...warnings, ...outcome.configuration.doubts.map(warningOf)]) warn(io, warning)
+    for (const warning of warnings) warn(io, warning)
     return outcome.configuration
   }
   const { violations } = outcome

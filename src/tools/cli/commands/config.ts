@@ -2,7 +2,8 @@
 
 import type { Command } from 'commander'
 import { describeConfig } from '../../../support/config/describe.ts'
-import { printExactJson, type CommandIo } from '../terminal/command-io.ts'
+import { warningOf } from '../../../support/config/doubts/doubt.ts'
+import { printExactJson, warn, type CommandIo } from '../terminal/command-io.ts'
 import { printTable } from '../terminal/display.ts'
 import { nodeFlags } from '../connection/node-command.ts'
 import { addSettingFlags, configurationOf } from '../arguments/setting-flags.ts'
@@ -11,7 +12,9 @@ export function register(command: Command, io: CommandIo): void {
   addSettingFlags(command)
     .option('--json', 'print JSON')
     .action(async () => {
-      const described = describeConfig(configurationOf(command, io))
+      const configuration = configurationOf(command, io)
+      for (const doubt of configuration.doubts) warn(io, warningOf(doubt))
+      const described = describeConfig(configuration)
       const entries = described.map(({ name, value, source, from }) => [name, { value, source, from }] as const)
       // A program may take each field for a setting, so the warnings go only to stderr.
       if (nodeFlags(command).json) return printExactJson(io, Object.fromEntries(entries))

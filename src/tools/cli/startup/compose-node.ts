@@ -3,6 +3,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { EXIT } from '../../command/exit-status.ts'
+import { warningOf } from '../../../support/config/doubts/doubt.ts'
 import type { Configuration } from '../../../support/config/resolve.ts'
 import type { Settings } from '../../../support/config/settings.ts'
 import { InvariantError, onBug } from '../../../errors.ts'
@@ -89,6 +90,8 @@ export async function composeNode(
   shared: SharedPorts | null,
 ): Promise<ComposedNode> {
   const { logger } = await openLog(settings, log)
+  // These come first, because one of them may explain why the start fails.
+  for (const doubt of doubts) logger.warn({}, warningOf(doubt))
   onBug((bug) => handleBug(logger, bug))
   const tracer = openTelemetryTracer(version)
   const descriptors = processDescriptors()
