@@ -1,4 +1,4 @@
-// What the lock file must hold, so that a clone installs from any registry and its tarball installs on any system.
+// What the lock file must hold, so that a clone installs from any registry on any Node, and its tarball installs on any system.
 
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
@@ -13,6 +13,14 @@ const checkAddon = (cwd: string) => spawnSync(process.execPath, [SCRIPT], { cwd,
 
 test('the lock file names no registry', () => {
   expect(Object.entries(lock.packages).filter(([, locked]) => 'resolved' in locked)).toEqual([])
+})
+
+test('no optional package has engines, for which npm would leave it out on an older Node', () => {
+  const limited = Object.entries(lock.packages).filter(([, locked]) => 'optional' in locked && 'engines' in locked)
+  expect(
+    limited.map(([path]) => path),
+    'run "node scripts/build/optional-engines.js"',
+  ).toEqual([])
 })
 
 test('an alias only adds a major version to the name of its package', () => {
