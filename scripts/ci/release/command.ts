@@ -4,7 +4,7 @@ import { setMaxListeners } from 'node:events'
 import { realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { QuorateError } from '../../../src/errors.ts'
-import { lockDirectory, type Release } from '../../../src/server/io/directory-lock.ts'
+import { type DirectoryLock, lockDirectory } from '../../../src/server/io/directory-lock.ts'
 import { readArguments, refuse } from '../../support/command-line.ts'
 import { SEED_VARIABLE, testSeed } from '../seed.ts'
 import { endFamily, markerOf } from './descendants.ts'
@@ -67,7 +67,7 @@ export async function releaseCheck({ root, stepsFor, capacity }: ReleaseCheck): 
     return 0
   }
 
-  const unlock = await lockOrRefusal(results)
+  const lock = await lockOrRefusal(results)
   const marker = markerOf(results)
   // The steps of a killed run are still there if they have not finished exiting, or if their supervisors were killed too.
   await endFamily({ marker })
@@ -87,7 +87,7 @@ export async function releaseCheck({ root, stepsFor, capacity }: ReleaseCheck): 
   const allRows = rowsOf(all, new Tree(root), store)
   const rows = allRows.filter(({ step }) => chosen.includes(step))
   console.log(summary(rows, allRows).join('\n'))
-  await unlock()
+  await lock.release()
   return rows.every(hasPassed) ? 0 : 1
 }
 
@@ -121,7 +121,7 @@ function treeOrRefusal(root: string): Tree {
   }
 }
 
-async function lockOrRefusal(results: string): Promise<Release> {
+async function lockOrRefusal(results: string): Promise<DirectoryLock> {
   try {
     return await lockDirectory(results)
   } catch (error) {

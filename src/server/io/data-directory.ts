@@ -19,8 +19,8 @@ const STICKY = 0o1000
 const DATA_FILE =
   /^(?:quarantine-|damage-in-)?(?:manifest|(?:log|checkpoint|values|reread)-\d{8,15}|set-aside-.*\.jsonl)(?:\.tmp|\.\d+)?$/
 const KEPT_FOR_OPERATOR = /^(?:quarantine|set-aside)-/
-/** Lock sockets, the directories of the node's further processes, and what the root of a volume holds. */
-const OTHER_EXPECTED_ENTRY = /^(?:\.lock\.\d+|\.taking\..+|p\d+(?:\.left(?:\.\d+)?)?|\.left|lost\+found)$/
+/** The lock's files, the directories of the node's further processes, and what the root of a volume holds. */
+const OTHER_EXPECTED_ENTRY = /^(?:\.lock\.\d+|\.(?:taking|heartbeat)\..+|p\d+(?:\.left(?:\.\d+)?)?|\.left|lost\+found)$/
 
 export interface PermissionReport {
   /** Paths from which group and other permissions were removed. */

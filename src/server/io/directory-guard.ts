@@ -4,7 +4,7 @@
 // A file that is missing from this node's own directory is left to the storage, which writes it again. A directory that
 // is gone or replaced, and a replaced file, are an obstacle: every change waits until that has ended. Failing the change
 // would stop the node, whose memory may have the last copy of the data. For the same reason, an error is an obstacle too
-// while files are missing.
+// while files are missing. Changes also wait while another process has the lock, or until the lock's lease is renewed.
 //
 // Invariant: a check that fails for another cause, such as EIO or EMFILE, proves nothing.
 
@@ -13,8 +13,9 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { QuorateError } from '../../errors.ts'
 import type { FileWatch, WriteObstacle } from '../../support/ports/disk.ts'
-import { lockExisting, lockIdOf, type Release } from './directory-lock.ts'
+import type { DirectoryLock } from './directory-lock.ts'
 import type { DiskWatchdog } from './disk-watchdog.ts'
+import { LockLease } from './lock-lease.ts'
 import { OwnFile } from './own-file.ts'
 import { reasonOf, systemCode } from './system-error.ts'
 
@@ -24,11 +25,14 @@ const RECOVERED_FILE = /^(?:manifest|(?:log|checkpoint)-\d+)$/
 const VALUE_FILE = /^values-\d+$/
 /** Time for a command such as `rm -r` to finish, before new files appear in its way. */
 const SETTLE_MS = 200
+const LOCKED: WriteObstacle = { cause: 'another process has locked the data directory', remedy: 'Stop that process' }
+const TAKEN_OVER: WriteObstacle = { cause: 'another process has taken over the data directory', remedy: null }
 
 export class DirectoryGuard implements FileWatch {
   readonly #path: string
   readonly #directory: OwnFile
   readonly #watchdog: DiskWatchdog
+  readonly #lease: LockLease
   /** By name. */
   readonly #files = new Map<string, OwnFile>()
   /** The files that the storage has been told about, and has not written again yet. */
@@ -41,17 +45,17 @@ export class DirectoryGuard implements FileWatch {
   readonly #failures = new Map<unknown, WriteObstacle>()
   #nextCheck = Promise.withResolvers<void>()
   #lastCheck: Promise<void> = Promise.resolve()
-  #releaseLock: Release
-  #lockId: string | null
-  /** Set if the lock was deleted, and another process has taken it first. */
-  #lockObstacle: WriteObstacle | null = null
 
-  constructor(path: string, handle: FileHandle, releaseLock: Release, lockId: string | null, watchdog: DiskWatchdog) {
+  constructor(path: string, handle: FileHandle, lock: DirectoryLock, watchdog: DiskWatchdog) {
     this.#path = path
     this.#directory = new OwnFile(watchdog, handle)
-    this.#releaseLock = releaseLock
-    this.#lockId = lockId
     this.#watchdog = watchdog
+    this.#lease = new LockLease(path, lock, watchdog, () => this.#directory.check(path).then(() => this.isInPlace))
+  }
+
+  /** Resolves when the lock is found taken over, which is an obstacle that never ends. */
+  get takenOver(): Promise<void> {
+    return this.#lease.takenOver
   }
 
   get obstacle(): WriteObstacle | null {
@@ -141,8 +145,14 @@ export class DirectoryGuard implements FileWatch {
 
   /** Null if an open file may be written now. */
   untilWritable(): Promise<void> | null {
-    if (this.#displacement === null) return null
+    if (this.#displacement === null && this.#lease.isCurrent && !this.#lease.hasRival) return null
     return this.change([], () => Promise.resolve())
+  }
+
+  /** Whether another process may be using the files. It is for the changes that cannot wait for an obstacle to end. */
+  async hasRival(): Promise<boolean> {
+    await this.#lease.refresh()
+    return this.#lease.hasRival
   }
 
   #untilNextCheck(): Promise<void> {
@@ -156,23 +166,25 @@ export class DirectoryGuard implements FileWatch {
     this.#nextCheck = Promise.withResolvers()
   }
 
-  /** Checks the directory and these files. It makes one call at a time, to hold only one thread of a hung disk. */
+  /** Checks the directory, these files and the lease. It makes one call at a time, to hold one thread of a hung disk. */
   async confirm(names: readonly string[]): Promise<void> {
     await this.#directory.check(this.#path)
     for (const name of this.isInPlace ? names : []) {
       const file = this.#files.get(name)
       if (RECOVERED_FILE.test(name)) await file?.check(join(this.#path, name))
     }
+    await this.#lease.refresh()
     this.#displacement = this.#findDisplacement()
   }
 
   #findDisplacement(): WriteObstacle | null {
+    if (this.#lease.state === 'taken-over') return TAKEN_OVER
     if (!this.isInPlace) {
       const what = this.#directory.state === 'missing' ? 'is gone' : 'was replaced or mounted over'
       return { cause: `the data directory ${what}`, remedy: 'Put the original directory back' }
     }
     const [name] = this.#files.entries().find(([, { state }]) => state === 'replaced') ?? []
-    if (name === undefined) return this.#lockObstacle
+    if (name === undefined) return this.#lease.hasRival ? LOCKED : null
     return { cause: `${name} was replaced`, remedy: 'Move that file out of the data directory' }
   }
 
@@ -181,11 +193,13 @@ export class DirectoryGuard implements FileWatch {
   }
 
   async #check(): Promise<void> {
-    let hasLock = await this.#checkAll()
+    await this.#checkAll()
+    const hasLock = this.#lease.state === 'held'
     if (this.#onMissing !== null && this.isInPlace && (!hasLock || this.#unreported().size > 0)) {
       await delay(SETTLE_MS)
-      hasLock = await this.#checkAll()
-      if (!hasLock && this.isInPlace) await this.#lockAgain()
+      await this.#checkAll()
+      if (this.isInPlace) await this.#lease.retake()
+      this.#displacement = this.#findDisplacement()
       const missing = this.#unreported()
       if (missing.size > 0 && this.#displacement === null) {
         for (const file of missing.values()) this.#reported.add(file)
@@ -195,16 +209,14 @@ export class DirectoryGuard implements FileWatch {
     this.#wake()
   }
 
-  /** Resolves with false if the lock has to be taken again. */
-  async #checkAll(): Promise<boolean> {
+  async #checkAll(): Promise<void> {
+    await this.#lease.check()
     const valueFiles = [...this.#files].filter(([name]) => VALUE_FILE.test(name))
     const names = await this.#watchdog.timed(readdir(this.#path)).catch(() => null)
     await this.confirm([...this.#files.keys()])
-    if (names === null) return true
+    if (names === null) return
     const listed = new Set(names)
     for (const [name, file] of valueFiles) file.state = listed.has(name) ? 'present' : 'missing'
-    const lockId = await this.#watchdog.timed(lockIdOf(this.#path)).catch(() => this.#lockId)
-    return lockId === this.#lockId
   }
 
   #unreported(): Map<string, OwnFile> {
@@ -212,26 +224,10 @@ export class DirectoryGuard implements FileWatch {
     return new Map(needed.filter(([, file]) => file.state === 'missing' && !this.#reported.has(file)))
   }
 
-  async #lockAgain(): Promise<void> {
-    try {
-      // A lock that only seems to be another's would otherwise keep this node out.
-      await this.#releaseLock()
-      this.#lockId = 'released'
-      this.#releaseLock = await this.#watchdog.timed(lockExisting(this.#path))
-      this.#lockId = await this.#watchdog.timed(lockIdOf(this.#path))
-      this.#lockObstacle = null
-    } catch (error) {
-      // After a system error, the next check tries again.
-      if (error instanceof QuorateError)
-        this.#lockObstacle = { cause: 'another process has locked the data directory', remedy: 'Stop that process' }
-    }
-    this.#displacement = this.#findDisplacement()
-  }
-
   /** Releases the directory's lock. */
   async close(): Promise<void> {
     this.stop()
     await this.#lastCheck
-    await this.#releaseLock()
+    await this.#lease.close()
   }
 }

@@ -1,107 +1,173 @@
 // Keeps a data directory to one process. The holder listens on a Unix socket in it, which refuses connections the
-// moment that process dies, however it dies. A stale lock is therefore known for certain and taken over at once,
-// without trusting process ids. Invariant: locks are numbered, a number is taken by link(2) only after the one before
-// was seen dead, and the highest is never removed. Of all processes that find the same dead lock, one takes the next
-// number, and a late one sees that it was overtaken.
+// moment that process dies, however it dies. On the holder's kernel, a stale lock is therefore known for certain and
+// taken over at once, without trusting process ids.
+//
+// On a network volume, the socket refuses every other host too. A lock of another kernel is therefore taken over only
+// once its heartbeat has stopped. Its holder may merely be frozen, so the new holder then waits until the old one's
+// lease has ended (`lock-lease.ts`). A lock without a heartbeat is judged by its socket alone.
+//
+// Invariant: locks are numbered, a number is taken by link(2) only after the one before was seen dead, and the highest
+// is never removed. Of all processes that find the same dead lock, one takes the next number, and a late one sees that
+// it was overtaken. A lock's heartbeat begins before the link and ends with the release.
 
 import { randomBytes } from 'node:crypto'
-import { chmod, link, lstat, lutimes, readdir, rm } from 'node:fs/promises'
+import { chmod, link, lstat, readdir, rm } from 'node:fs/promises'
 import { createConnection, createServer, type Server } from 'node:net'
+import { constants } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { QuorateError } from '../../errors.ts'
 import { directoryFailure, prepareDirectory, PRIVATE_FILE_MODE } from './data-directory.ts'
+import { DiskWatchdog } from './disk-watchdog.ts'
+import { foreignHeartbeats, Heartbeat, isHeartbeat, watchHeartbeats } from './lock-heartbeat.ts'
 import { shortPath } from './short-path.ts'
-import { systemCode } from './system-error.ts'
+import { describeCode, errnoOf, systemCode } from './system-error.ts'
 
-export type Release = () => Promise<void>
+export interface DirectoryLock {
+  readonly number: number
+  /** The inode of its socket. The socket keeps that in use, so a later lock of the same number has another one. */
+  readonly inode: bigint
+  /** The name of its heartbeat's file. */
+  readonly heartbeat: string
+  /** Whether it was taken from a holder on another kernel, which may only have been frozen. */
+  readonly isFromOtherKernel: boolean
+  /** It may be called repeatedly, and never rejects. */
+  release(): Promise<void>
+}
+
+export interface LockOptions {
+  /** Times the heartbeat's calls. */
+  readonly watchdog?: DiskWatchdog
+  /** Called before a wait for the holder on another kernel. */
+  readonly onWait?: () => void
+}
+
+/** How long a holder may write after it has last found that the lock is its own. */
+export const LEASE_MS = 3000
+/** The time from the takeover of another kernel's lock to the first change, with a margin for changes in progress. */
+const HANDOVER_MS = LEASE_MS + 500
 
 const ATTEMPTS_MAX = 50
 const LOCK_NAME = /^\.lock\.(\d{1,15})$/
 /** Covers `.lock.<number>` and `.taking.<pid>.<8 digits>`. */
 const NAME_BYTES_MAX = 28
+/** What bind(2) and link(2) report in a writable directory if the file system has no sockets or no hard links. */
+const UNSUPPORTED_CODES = ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EPERM', 'EINVAL'] as const
 
 /**
  * Creates the directory if it is missing. Rejects with `config` if a running process holds it, or if it cannot be used.
  */
-export async function lockDirectory(path: string): Promise<Release> {
+export async function lockDirectory(path: string, options: LockOptions = {}): Promise<DirectoryLock> {
   await prepareDirectory(path)
   try {
-    return await lockExisting(path)
+    return await lockExisting(path, options)
   } catch (error) {
-    throw await directoryFailure(path, error)
+    throw unsupportedFailure(path, error) ?? (await directoryFailure(path, error))
   }
 }
 
 /** Rejects with `config` if a running process holds the directory, and otherwise with the system's error. */
-export async function lockExisting(path: string): Promise<Release> {
+export async function lockExisting(path: string, options: LockOptions): Promise<DirectoryLock> {
   const alias = await shortPath(path, NAME_BYTES_MAX)
   try {
-    const server = await hold(path, alias.path)
-    // The socket file stays, because a lock number must never be reused.
-    return () => new Promise((resolve) => server.close(() => resolve()))
+    return await acquire(path, alias.path, options)
   } finally {
     await alias.dispose()
   }
 }
 
-/** Identifies the directory's lock, of any process; null if there is none. Rejects with the system's error. */
-export async function lockIdOf(path: string): Promise<string | null> {
-  const numbers = await lockNumbers(path)
-  if (numbers.length === 0) return null
-  const name = `.lock.${Math.max(...numbers)}`
-  // The holder's socket keeps the inode in use, so a later lock of the same name has another one.
-  return `${name} ${(await lstat(join(path, name), { bigint: true })).ino}`
+/** The numbers of the locks among a directory's entries. */
+export function lockNumbers(names: readonly string[]): number[] {
+  return names.flatMap((name) => {
+    const digits = LOCK_NAME.exec(name)?.[1]
+    return digits === undefined ? [] : [Number(digits)]
+  })
 }
 
-/** Updates the lock's time, which nothing reads. That is a write which needs no space and changes no data. */
-export async function touchLock(path: string): Promise<void> {
-  const now = new Date()
-  for (const number of await lockNumbers(path)) await lutimes(join(path, `.lock.${number}`), now, now)
+export async function inodeOfLock(path: string, number: number): Promise<bigint> {
+  return (await lstat(join(path, `.lock.${number}`), { bigint: true })).ino
 }
 
 /** `base` is a short alias of `path`. */
-async function hold(path: string, base: string): Promise<Server> {
+async function acquire(path: string, base: string, options: LockOptions): Promise<DirectoryLock> {
+  const { watchdog = new DiskWatchdog(), onWait } = options
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const last = Math.max(0, ...lockNumbers(await readdir(path)))
+    if (last > 0 && (await isHeld(path, base, `.lock.${last}`))) break
+    const heartbeats = await foreignHeartbeats(path, last)
+    const isFromOtherKernel = heartbeats.length > 0
+    if (isFromOtherKernel) {
+      onWait?.()
+      const seen = await watchHeartbeats(path, heartbeats)
+      if (seen === 'beating') throw inUse(path, 'another process, on another host')
+      if (seen === 'removed') continue
+    }
+    const lock = await take(path, base, last + 1, watchdog)
+    if (lock === null) continue
+    if (isFromOtherKernel) await delay(HANDOVER_MS)
+    return { ...lock, isFromOtherKernel }
+  }
+  throw inUse(path, 'another process')
+}
+
+type TakenLock = Omit<DirectoryLock, 'isFromOtherKernel'>
+
+/** Null if another process has taken this number or a higher one. */
+async function take(path: string, base: string, number: number, watchdog: DiskWatchdog): Promise<TakenLock | null> {
   const mine = `${base}/.taking.${process.pid}.${randomBytes(4).toString('hex')}`
   const server = await listen(mine)
+  let heartbeat: Heartbeat | undefined
+  let lock: TakenLock | null = null
+  // The socket file stays, because a lock number must never be reused.
+  const release = async (): Promise<void> => {
+    await new Promise((resolve) => server.close(resolve))
+    await heartbeat?.stop()
+  }
   try {
     // Some file systems have no modes for sockets; the lock works without one.
     await chmod(mine, PRIVATE_FILE_MODE).catch(() => {})
-    await acquire(path, base, mine)
-    return server
-  } catch (error) {
-    server.close()
-    throw error
+    heartbeat = await Heartbeat.start(path, number, watchdog)
+    if ((await linked(mine, `${base}/.lock.${number}`)) && (await clearOthers(path, number, heartbeat.name)))
+      lock = { number, inode: await inodeOfLock(path, number), heartbeat: heartbeat.name, release }
+    return lock
   } finally {
+    if (lock === null) await release()
     await rm(mine, { force: true }).catch(() => {})
   }
 }
 
-async function acquire(path: string, base: string, mine: string): Promise<void> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const last = Math.max(0, ...(await lockNumbers(base)))
-    if (last > 0 && (await isHeld(path, base, `.lock.${last}`))) break
-    const taken = last + 1
-    if (!(await linked(mine, `${base}/.lock.${taken}`))) continue
-    // If this process was slow, others may have taken this number, died, and been cleared away by a later holder.
-    const now = await lockNumbers(base)
-    if (now.some((number) => number > taken)) {
-      await rm(`${base}/.lock.${taken}`, { force: true })
-      continue
-    }
-    for (const number of now) if (number < taken) await rm(`${base}/.lock.${number}`, { force: true })
-    return
+/** Removes the earlier locks and all other heartbeats. If there is a later lock, it removes this one and returns false. */
+async function clearOthers(path: string, taken: number, ownHeartbeat: string): Promise<boolean> {
+  const remove = (name: string): Promise<void> => rm(join(path, name), { force: true })
+  const names = await readdir(path)
+  const numbers = lockNumbers(names)
+  // If this process was slow, others may have taken this number, died, and been cleared away by a later holder.
+  if (numbers.some((number) => number > taken)) {
+    await remove(`.lock.${taken}`)
+    return false
   }
-  throw new QuorateError(
-    'config',
-    `${path} is in use by another process. Stop that node, or choose another directory with --data`,
-  )
+  for (const number of numbers) if (number < taken) await remove(`.lock.${number}`)
+  for (const name of names) if (isHeartbeat(name) && name !== ownHeartbeat) await remove(name).catch(() => {})
+  return true
 }
 
-async function lockNumbers(base: string): Promise<readonly number[]> {
-  return (await readdir(base)).flatMap((name) => {
-    const digits = LOCK_NAME.exec(name)?.[1]
-    return digits === undefined ? [] : [Number(digits)]
-  })
+function inUse(path: string, holder: string): QuorateError {
+  const advice = 'Stop that node, or choose another directory with --data'
+  return new QuorateError('config', `${path} is in use by ${holder}. ${advice}`)
+}
+
+/** Null unless the error shows that the file system cannot hold a lock. */
+function unsupportedFailure(path: string, error: unknown): QuorateError | null {
+  const call = error instanceof Error && 'syscall' in error ? error.syscall : null
+  const code = UNSUPPORTED_CODES.find((name) => errnoOf(error) === -constants.errno[name])
+  if (code === undefined || (call !== 'listen' && call !== 'link')) return null
+  const feature = call === 'listen' ? 'a Unix socket' : 'a hard link'
+  const message =
+    `cannot use ${path} as the data directory: its lock needs ${feature}, which this file system refuses: ` +
+    `${describeCode(code)}. Choose a directory on another file system with --data (in a clone, ` +
+    '"npm start -- --data DIR"), and move any data there. In WSL, choose one in your Linux home folder instead of ' +
+    '/mnt, and in a container, use a named volume'
+  return new QuorateError('config', message, { cause: error })
 }
 
 function listen(path: string): Promise<Server> {

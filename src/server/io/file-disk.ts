@@ -2,7 +2,7 @@
 // file descriptor, because nothing has been attempted at that point.
 // Invariants: a rejected append either leaves the file unchanged or makes every later append fail; a sync covers every
 // append that was called before it; the watchdog times every system call; nothing is written while the guard
-// finds the directory or a file replaced.
+// finds the directory or a file replaced, or the lock in other hands.
 
 import { constants, type Dirent, read, write, writev } from 'node:fs'
 import { type FileHandle, readdir, rename, rm, statfs } from 'node:fs/promises'
@@ -11,8 +11,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Disk, DiskFile, FileWatch, OpenMode, Space } from '../../support/ports/disk.ts'
 import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPermissions } from './data-directory.ts'
 import { DirectoryGuard } from './directory-guard.ts'
-import { lockDirectory, lockIdOf, type Release, touchLock } from './directory-lock.ts'
+import { type DirectoryLock, lockDirectory } from './directory-lock.ts'
 import { DiskWatchdog, TICK_MS } from './disk-watchdog.ts'
+import { fenceLog } from './log-fence.ts'
 import { open } from './open-file.ts'
 import type { OwnFile } from './own-file.ts'
 import { inReadSlot } from './read-slots.ts'
@@ -43,7 +44,10 @@ const FLAGS: Readonly<Record<OpenMode, number>> = {
   'create-log': constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | SYNCED_WRITES,
 }
 
-/** A disk without appends is probed at this interval, so that a hang shows before a client writes. */
+/**
+ * A disk without appends is synced at this interval, so that a hang shows before a client writes. The lock's heartbeat
+ * gives it something to write.
+ */
 const PROBE_MS = 10_000
 
 export class FileDisk implements Disk {
@@ -51,7 +55,7 @@ export class FileDisk implements Disk {
   readonly permissions: PermissionReport
   readonly #path: string
   readonly #directory: FileHandle
-  readonly #watchdog = new DiskWatchdog()
+  readonly #watchdog: DiskWatchdog
   readonly #guard: DirectoryGuard
   #timer: NodeJS.Timeout | undefined
   #checking: Promise<void> | null = null
@@ -60,14 +64,20 @@ export class FileDisk implements Disk {
   private constructor(
     path: string,
     directory: FileHandle,
-    release: Release,
-    lockId: string | null,
+    lock: DirectoryLock,
+    watchdog: DiskWatchdog,
     permissions: PermissionReport,
   ) {
     this.permissions = permissions
     this.#path = path
     this.#directory = directory
-    this.#guard = new DirectoryGuard(path, directory, release, lockId, this.#watchdog)
+    this.#watchdog = watchdog
+    this.#guard = new DirectoryGuard(path, directory, lock, watchdog)
+  }
+
+  /** Resolves if another process takes over the directory. This disk then never writes again. */
+  get takenOver(): Promise<void> {
+    return this.#guard.takenOver
   }
 
   get fileWatch(): FileWatch {
@@ -76,16 +86,17 @@ export class FileDisk implements Disk {
 
   /**
    * Creates the directory if it is missing, locks it and makes it private. Rejects with `config` if it is locked or
-   * cannot be used.
+   * cannot be used. `onWait` is called before a wait for another kernel's lock.
    */
-  static async open(path: string): Promise<FileDisk> {
-    const release = await lockDirectory(path)
+  static async open(path: string, onWait: () => void = () => {}): Promise<FileDisk> {
+    const watchdog = new DiskWatchdog()
+    const lock = await lockDirectory(path, { watchdog, onWait })
     try {
       const permissions = await restrictPermissions(path)
-      const lockId = await lockIdOf(path)
-      return new FileDisk(path, await open(path, 'r'), release, lockId, permissions)
+      if (lock.isFromOtherKernel) await fenceLog(path)
+      return new FileDisk(path, await open(path, 'r'), lock, watchdog, permissions)
     } catch (error) {
-      await release()
+      await lock.release()
       throw await directoryFailure(path, error)
     }
   }
@@ -110,7 +121,6 @@ export class FileDisk implements Disk {
   async #probe(): Promise<void> {
     this.#idleMs = 0
     if (this.#guard.obstacle !== null) return
-    await this.#watchdog.timed(touchLock(this.#path))
     // A failed sync is reported once to each descriptor, so the probe must not use that of `syncDirectory`.
     await this.#watchdog.timed(syncFolder(this.#path))
   }
@@ -309,17 +319,26 @@ class RealFile implements DiskFile {
         await this.#undo(position)
         await this.#guard.onWriteError(error)
       }
+      // A write that has outlasted the lease may have arrived after a new holder read the log, so it must not count.
+      const writable = this.#isLog ? this.#guard.untilWritable() : null
+      if (writable !== null) await writable
     })
   }
 
   async #undo(size: number): Promise<void> {
     try {
-      await this.#watchdog.timed(this.#handle.truncate(size))
-      this.#end = size
+      await this.#cutBack(size)
     } catch (error) {
       // The new error has no `code`, so that a caller cannot mistake it for a retryable ENOSPC.
       this.#broken = new Error('a failed append could not be undone', { cause: error })
     }
+  }
+
+  /** Removes what a failed write has left. */
+  async #cutBack(size: number): Promise<void> {
+    if (await this.#guard.hasRival()) throw new Error('another process has locked the data directory')
+    await this.#watchdog.timed(this.#handle.truncate(size))
+    this.#end = size
   }
 
   async read(position: number, length: number): Promise<Uint8Array> {
@@ -358,7 +377,8 @@ class RealFile implements DiskFile {
   async close(): Promise<void> {
     await this.#tail
     try {
-      if (this.#end > this.#size && this.#broken === null && this.#own.state === 'present') {
+      const hasSpaceAhead = this.#end > this.#size && this.#broken === null && this.#own.state === 'present'
+      if (hasSpaceAhead && !(await this.#guard.hasRival())) {
         await this.#watchdog.timed(this.#handle.truncate(this.#size))
         this.#end = this.#size
         await this.#watchdog.timed(this.#handle.datasync())
@@ -399,8 +419,7 @@ class RealFile implements DiskFile {
       if (systemCode(error) !== 'ENOSPC') throw error
       // The zeros that did fit hold the disk's last blocks, which a checkpoint needs in order to free more.
       this.#preallocates = false
-      await this.#watchdog.timed(this.#handle.truncate(position))
-      this.#end = position
+      await this.#cutBack(position)
       // Rewrite everything without the preallocation, so that nothing depends on what the first attempt left.
       await this.#writeAll(chunks, position)
     }

@@ -52,6 +52,6 @@ function unnamed(error: unknown): (typeof UNNAMED)[number] | undefined {
   return UNNAMED.find(({ errno }) => errno === errnoOf(error))
 }
 
-function errnoOf(error: unknown): unknown {
+export function errnoOf(error: unknown): unknown {
   return error instanceof Error && 'errno' in error ? error.errno : null
 }

@@ -60,6 +60,8 @@ describe('permissions', () => {
       const disk = await FileDisk.open(nested)
       await (await openStorage(disk)).close()
       await (await disk.open(checkpointName(1), 'create')).close()
+      const heartbeats = readdirSync(nested).filter((name) => name.startsWith('.heartbeat.'))
+      expect(heartbeats.map((name) => modeOf(join(nested, name)))).toEqual([0o600])
       await disk.close()
     } finally {
       process.umask(umask)

@@ -38,11 +38,11 @@ function gone(child: ChildProcess): Promise<void> {
 
 describe('a data directory', () => {
   test('has one holder at a time, and is free after its release', async () => {
-    const release = await lockDirectory(path)
+    const lock = await lockDirectory(path)
     await expect(lockDirectory(path)).rejects.toMatchObject({ code: 'config' })
-    await release()
+    await lock.release()
     const again = await lockDirectory(path)
-    await again()
+    await again.release()
     // Lock numbers only increase, and older lock files are removed.
     expect(await readdir(path)).toEqual(['.lock.2'])
   })
@@ -72,9 +72,9 @@ describe('a data directory', () => {
     await expect(lockDirectory(path)).rejects.toMatchObject({ code: 'config' })
     child.kill('SIGKILL')
     await gone(child)
-    const release = await lockDirectory(path)
+    const lock = await lockDirectory(path)
     expect((await holder()).word).toBe('config')
-    await release()
+    await lock.release()
   })
 
   test('locked by a suspended process stays locked', async () => {
@@ -90,7 +90,7 @@ describe('a data directory', () => {
     for (let round = 0; round < 30; round++) {
       const outcomes = await Promise.allSettled(Array.from({ length: 10 }, () => lockDirectory(path)))
       const held = outcomes.filter((outcome) => outcome.status === 'fulfilled')
-      for (const outcome of held) await outcome.value()
+      for (const outcome of held) await outcome.value.release()
       expect(held.length).toBe(1)
     }
   })
@@ -110,16 +110,12 @@ describe.each(['linux', 'darwin'] as const)('a path too long for a socket addres
     ['few characters of many bytes', '語'.repeat(30)],
   ])('is locked once and leaves nothing behind: %s', async (_what, name) => {
     const deep = join(path, name)
-    const release = await lockDirectory(deep)
+    const lock = await lockDirectory(deep)
     await expect(lockDirectory(deep)).rejects.toThrow('is in use by another process')
     // A sibling that differs only beyond the limit has a lock of its own.
-    await (
-      await lockDirectory(`${deep}2`)
-    )()
-    await release()
-    await (
-      await lockDirectory(deep)
-    )()
+    await (await lockDirectory(`${deep}2`)).release()
+    await lock.release()
+    await (await lockDirectory(deep)).release()
     expect(await readdir(deep)).toEqual(['.lock.2'])
     expect(await readdir(temporary)).toEqual([])
   })
@@ -127,8 +123,8 @@ describe.each(['linux', 'darwin'] as const)('a path too long for a socket addres
   test.each(['missing', 'x'.repeat(120)])('is locked even if TMPDIR is unusable: %s', async (name) => {
     vi.stubEnv('TMPDIR', join(path, name))
     const deep = join(path, 'd'.repeat(200))
-    const release = await lockDirectory(deep)
+    const lock = await lockDirectory(deep)
     await expect(lockDirectory(deep)).rejects.toThrow('is in use by another process')
-    await release()
+    await lock.release()
   })
 })

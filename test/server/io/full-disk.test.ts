@@ -1,6 +1,6 @@
 // FileDisk on a full file system. The tests mount a small tmpfs, and are skipped where that is not allowed.
 
-import { rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { FileDisk } from '../../../src/server/io/file-disk.ts'
@@ -28,6 +28,23 @@ test.skipIf(!mounted)(
     expect(again.size).toBe(13)
     await again.close()
     await disk.close()
+  },
+)
+
+test.skipIf(!mounted)(
+  'a full disk is locked, and its heartbeat beats (skipped where mount is not allowed)',
+  async () => {
+    const { bavail, bsize } = statfsSync(path)
+    writeFileSync(join(path, 'others'), Buffer.alloc(bavail * bsize))
+    const disk = await FileDisk.open(path)
+    const heartbeat = join(
+      path,
+      readdirSync(path).find((name) => name.startsWith('.heartbeat.'))!,
+    )
+    const { mtimeMs } = statSync(heartbeat)
+    await expect.poll(() => statSync(heartbeat).mtimeMs, { timeout: 30_000 }).not.toBe(mtimeMs)
+    await disk.close()
+    rmSync(join(path, 'others'))
   },
 )
 

@@ -1,8 +1,8 @@
-// A real node whose disk hangs, or whose directory is new.
+// A real node whose disk hangs, or whose directory is new or taken over.
 
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join, resolve } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -95,6 +95,16 @@ describe('a hung disk', () => {
     strace.kill('SIGKILL')
     expect(await node.ended).toBe(0)
   })
+})
+
+test('a node whose lock was taken over exits with 1, and does not advise replacing the directory', async () => {
+  const data = scratchDirectory()
+  const node = new StartedNode({ data })
+  expect(await put(await node.ready(), 'k', 'v')).toBe(201)
+  renameSync(join(data, '.lock.1'), join(data, '.lock.2'))
+  expect(await node.ended).toBe(1)
+  expect(node.stderr.trim().split('\n').at(-1)).toContain(`another process has taken over ${data}`)
+  expect(node.stderr).not.toContain('empty directory')
 })
 
 describe('new files', () => {

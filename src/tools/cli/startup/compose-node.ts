@@ -6,7 +6,7 @@ import { EXIT } from '../../command/exit-status.ts'
 import { warningOf } from '../../../support/config/doubts/doubt.ts'
 import type { Configuration } from '../../../support/config/resolve.ts'
 import type { Settings } from '../../../support/config/settings.ts'
-import { InvariantError, onBug } from '../../../errors.ts'
+import { InvariantError, onBug, QuorateError } from '../../../errors.ts'
 import { NODE_EVENT_LOOP } from '../../../server/http/guards/overload.ts'
 import { createHttpServer } from '../../../server/http/server.ts'
 import { processDescriptors } from '../../../server/io/descriptor-budget.ts'
@@ -106,7 +106,7 @@ export async function composeNode(
   warnOfMemoryShortage(logger, settings)
   warnOfDescriptorShortage(logger, descriptors, budget)
   // The disk is opened first, because its lock keeps a second process out of the data directory.
-  const disk = settings.memory || settings.data === null ? null : await FileDisk.open(settings.data)
+  const disk = settings.memory || settings.data === null ? null : await openDisk(settings.data, logger)
   if (disk !== null) reportPermissions(logger, disk.permissions)
   let security: NodeSecurity | undefined
   let redis = null as RedisPorts | null
@@ -163,6 +163,7 @@ export async function composeNode(
       if (isHung) logger.error({ data: settings.data }, 'the disk hangs; this node is not ready until it answers')
       else logger.info({ data: settings.data }, 'the disk answers again')
     })
+    void disk?.takenOver.then(() => node.lifecycle.fail(takeoverFailure(settings)))
     if (disk !== null && settings.data !== null) log.avoidHungDisk(settings.data, () => disk.isLate)
     const sentinels = settings.sentinelPort === null ? null : new Sentinels(node.lifecycle, options)
     // The HTTP server starts before the node has joined, so that liveness probes succeed while readiness probes still
@@ -263,6 +264,19 @@ export async function composeNode(
     await disk?.close()
     throw error
   }
+}
+
+function openDisk(data: string, logger: Logger): Promise<FileDisk> {
+  const message = 'the data directory was locked on another host or before a reboot; waiting up to 15 s for its lock'
+  return FileDisk.open(data, () => logger.info({ data }, message))
+}
+
+function takeoverFailure({ data }: Settings): QuorateError {
+  return new QuorateError(
+    'storage-failed',
+    `another process has taken over ${data}, so this node writes nothing more to it. ` +
+      'Leave the directory as it is, and start this node again only once that process has stopped',
+  )
 }
 
 /**

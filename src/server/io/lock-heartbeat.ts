@@ -1,0 +1,104 @@
+// Shows other hosts that the holder of a directory's lock is running, because they cannot reach its socket. The holder
+// changes the time of an empty file every second. The file's name carries the lock's number and the holder's boot id,
+// so neither the file nor a beat needs a block of a full disk. Another host only looks for a change of that time, and
+// never compares it with its own clock.
+
+import { randomBytes } from 'node:crypto'
+import { type FileHandle, readdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { bootId } from './boot-id.ts'
+import { directoryFailure, PRIVATE_FILE_MODE } from './data-directory.ts'
+import type { DiskWatchdog } from './disk-watchdog.ts'
+import { open } from './open-file.ts'
+import { systemCode } from './system-error.ts'
+
+const BEAT_MS = 1000
+/** A heartbeat counts as stopped once it has not changed for this long. */
+const SILENCE_MS = 8000
+const LOOK_MS = 500
+/** `.heartbeat.<lock number>.<boot id>.<random digits>` */
+const HEARTBEAT_NAME = /^\.heartbeat\.(\d+)\.(\w+)\.\w+$/
+const NO_BOOT_ID = 'unknown'
+
+export class Heartbeat {
+  /** The name of its file, which no other heartbeat has. */
+  readonly name: string
+  readonly #directory: string
+  /** Beats go through this handle, so that they continue while the directory is moved or mounted over. */
+  readonly #handle: FileHandle
+  readonly #watchdog: DiskWatchdog
+  readonly #timer = setInterval(() => void this.#beat(), BEAT_MS).unref()
+  #isBeating = false
+
+  private constructor(directory: string, name: string, handle: FileHandle, watchdog: DiskWatchdog) {
+    this.name = name
+    this.#directory = directory
+    this.#handle = handle
+    this.#watchdog = watchdog
+  }
+
+  static async start(directory: string, lockNumber: number, watchdog: DiskWatchdog): Promise<Heartbeat> {
+    const name = `.heartbeat.${lockNumber}.${(await bootId()) ?? NO_BOOT_ID}.${randomBytes(4).toString('hex')}`
+    return new Heartbeat(directory, name, await open(join(directory, name), 'wx', PRIVATE_FILE_MODE), watchdog)
+  }
+
+  /** Makes one call at a time, to hold only one thread of a hung disk. The storage deals with the disk's errors. */
+  async #beat(): Promise<void> {
+    if (this.#isBeating) return
+    this.#isBeating = true
+    const now = new Date()
+    await this.#watchdog.timed(this.#handle.utimes(now, now)).catch(() => {})
+    this.#isBeating = false
+  }
+
+  /** Removes the file, so that the next start need not watch it. It never rejects. */
+  async stop(): Promise<void> {
+    clearInterval(this.#timer)
+    await this.#watchdog.timed(this.#handle.close()).catch(() => {})
+    await this.#watchdog.timed(rm(join(this.#directory, this.name))).catch(() => {})
+  }
+}
+
+export function isHeartbeat(name: string): boolean {
+  return HEARTBEAT_NAME.test(name)
+}
+
+/** The heartbeats that other kernels have for this lock. There are several only while processes contend for it. */
+export async function foreignHeartbeats(directory: string, lockNumber: number): Promise<string[]> {
+  const ownBootId = await bootId()
+  return (await readdir(directory)).filter((name) => {
+    const [, number, holder] = HEARTBEAT_NAME.exec(name) ?? []
+    return Number(number) === lockNumber && holder !== ownBootId && holder !== NO_BOOT_ID
+  })
+}
+
+/** Resolves as soon as one of the heartbeats beats or is removed, and otherwise after `SILENCE_MS`. */
+export async function watchHeartbeats(
+  directory: string,
+  names: readonly string[],
+): Promise<'beating' | 'removed' | 'silent'> {
+  const look = (): Promise<(bigint | null)[]> => Promise.all(names.map((name) => lastBeat(directory, name)))
+  const first = await look()
+  // The looks are counted, so that an outage of the volume, which stops the holder too, does not count as silence.
+  for (let looks = 0; looks < SILENCE_MS / LOOK_MS; looks++) {
+    await delay(LOOK_MS)
+    const times = await look()
+    if (times.includes(null)) return 'removed'
+    if (times.some((time, index) => time !== first[index])) return 'beating'
+  }
+  return 'silent'
+}
+
+/** Null if the file is gone. NFS answers a stat from its attribute cache, but asks the server when a file is opened. */
+async function lastBeat(directory: string, name: string): Promise<bigint | null> {
+  const path = join(directory, name)
+  try {
+    await using handle = await open(path)
+    return (await handle.stat({ bigint: true })).mtimeNs
+  } catch (error) {
+    const code = systemCode(error)
+    if (code === 'ENOENT' || code === 'ESTALE') return null
+    throw await directoryFailure(directory, error, path)
+  }
+}
