@@ -22,8 +22,8 @@ jobs:
       fail-fast: false
       matrix:
         os: [macos-15, ubuntu-24.04]
-        # The build tools do not support 20.9, so it shows whether npm installs their binaries anyway.
-        node: ['20.9', 24, 26]
+        # The build tools do not support 20.0, so it shows whether npm installs their binaries anyway.
+        node: ['20.0', 24, 26]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -15,12 +15,12 @@ test('the lock file names no registry', () => {
   expect(Object.entries(lock.packages).filter(([, locked]) => 'resolved' in locked)).toEqual([])
 })
 
-test('no optional package has engines, for which npm would leave it out on an older Node', () => {
-  const limited = Object.entries(lock.packages).filter(([, locked]) => 'optional' in locked && 'engines' in locked)
-  expect(
-    limited.map(([path]) => path),
-    'run "node scripts/build/optional-engines.js"',
-  ).toEqual([])
+test('no optional package has a condition for which the npm of an older Node would leave it out', () => {
+  const limited = Object.entries(lock.packages).flatMap(([path, locked]) => {
+    const needsGlibc = 'libc' in locked && locked.libc.includes('glibc')
+    return 'optional' in locked && ('engines' in locked || needsGlibc) ? [path] : []
+  })
+  expect(limited, 'run "node scripts/build/optional-packages.js"').toEqual([])
 })
 
 test('an alias only adds a major version to the name of its package', () => {
