@@ -53,12 +53,14 @@ export class DirectoryGuard implements FileWatch {
     this.#lease = new LockLease(path, lock, watchdog, () => this.#directory.check(path).then(() => this.isInPlace))
   }
 
-  /** Resolves when the lock is found taken over, which is an obstacle that never ends. */
+  /** Resolves when the lock is found taken over. Every change fails from then on. */
   get takenOver(): Promise<void> {
     return this.#lease.takenOver
   }
 
   get obstacle(): WriteObstacle | null {
+    // An obstacle asks the operator to save this node's memory, but after a takeover the directory has the newer data.
+    if (this.#displacement === TAKEN_OVER) return null
     if (this.#failures.size === 0) return this.#displacement
     return this.#displacement ?? this.#failures.values().next().value ?? null
   }
@@ -156,8 +158,8 @@ export class DirectoryGuard implements FileWatch {
   }
 
   #untilNextCheck(): Promise<void> {
-    if (this.#onMissing !== null) return this.#nextCheck.promise
-    const cause = this.obstacle?.cause ?? 'the node is stopping'
+    if (this.#onMissing !== null && this.#displacement !== TAKEN_OVER) return this.#nextCheck.promise
+    const cause = (this.#displacement ?? this.obstacle)?.cause ?? 'the node is stopping'
     return Promise.reject(new QuorateError('storage-failed', `cannot write to ${this.#path}: ${cause}`))
   }
 

@@ -47,6 +47,12 @@ describe('a data directory', () => {
     expect(await readdir(path)).toEqual(['.lock.2'])
   })
 
+  test("has a heartbeat that names this kernel's boot id", async () => {
+    const lock = await lockDirectory(path)
+    expect(await readdir(path)).toContainEqual(expect.stringMatching(/^\.heartbeat\.1\.[\da-f]{32}\./))
+    await lock.release()
+  })
+
   // Not even root can create a socket in /proc/self.
   test.skipIf(process.platform !== 'linux')(
     'that is not writable is rejected with its path and the reason',

@@ -190,11 +190,11 @@ test.for(CHANGES)(
     writeFileSync(join(path, 'log-00000002'), '')
     await (await openOn('b')).close()
     const before = [readdirSync(path), image()]
+    holder.disk.fileWatch.start(() => {})
     // A machine that has slept sees that only on its wall clock.
     vi.setSystemTime(Date.now() + LEASE_MS)
     await expect(change(holder)).rejects.toThrow('another process has taken over the data directory')
     await holder.disk.takenOver
-    holder.disk.fileWatch.start(() => {})
     await holder.disk.fileWatch.check()
     await holder.log.close()
     expect([readdirSync(path), image()]).toEqual(before)
