@@ -6,7 +6,7 @@
 // results of syncs suffice, because a partition that has lost all its records is never synced.
 //
 // A lost disk is recorded by its own member, and a removal by every member that stays. No membership change reaches its
-// cutover without those members.
+// cutover without those members. A partition that a new replica had received by then is not lost.
 //
 // Invariant: the first replica that completes a lost partition has stored the loss on all members that are linked to
 // it.
@@ -27,6 +27,7 @@ export interface SourceCheckDeps {
   readonly budgetMs: number
   /** `awaited` lists the members that are being removed, but with which the bootstrap still syncs. */
   readonly removedMembers: { readonly awaited: readonly string[] }
+  readonly handovers: { isHandedOver(partition: PartitionId): boolean }
   readonly buckets: {
     readonly settingsInUse: readonly BucketSettings[]
     /** Exchanges bucket tables with the members, and resolves with those that did not answer. */
@@ -151,12 +152,14 @@ export class SourceCheck {
    * Finds the member's partitions that satisfy `isLost`, for each N of a bucket that reports losses with this cause.
    */
   #find(cause: LossCause, member: string, isLost: (partition: PartitionId) => boolean): Finding {
-    const { clusterView, buckets } = this.#deps
+    const { clusterView, buckets, handovers } = this.#deps
     const { ring } = clusterView()
     const factors = new Set(buckets.settingsInUse.filter((settings) => reportsLoss(settings, cause)).map(({ n }) => n))
     const partitions = [...factors]
       .flatMap((n) => ring.ownedPartitions(member, n).map((index) => partitionId(index, n)))
-      .filter((partition) => !ring.isArriving(partition, member) && isLost(partition))
+      .filter(
+        (partition) => !ring.isArriving(partition, member) && isLost(partition) && !handovers.isHandedOver(partition),
+      )
     return { cause, member, partitions }
   }
 

@@ -22,6 +22,7 @@ import { registerClusterHandlers } from '../../dynamo/cluster/peer-handlers.ts'
 import { Placements } from '../../dynamo/cluster/placements.ts'
 import { Reachability } from '../../dynamo/cluster/gossip/reachability.ts'
 import { RefusedJoin } from '../../dynamo/cluster/members/refused-join.ts'
+import { HandoverRecord } from '../../dynamo/cluster/handover-record.ts'
 import { RemovedMembers } from '../../dynamo/cluster/removed-members.ts'
 import { ReturningMembers } from '../../dynamo/cluster/members/returning-members.ts'
 import { newIdentity, rebuildIdOf } from '../../dynamo/cluster/disks/storage-identity.ts'
@@ -46,6 +47,7 @@ export interface ControlPlane extends ClusterParts {
   readonly requests: PeerRequests
   readonly setAside: SetAside
   readonly lossGossip: LossGossip
+  readonly handovers: HandoverRecord
   /** Also logs a warning that is new. */
   readonly sharedHosts: () => SharedHosts
 }
@@ -93,6 +95,8 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   const built: ClusterParts = { ...peers, ...diskChecks, ...bucketParts, ...exchange, membership, refusedJoin }
 
   const membershipChanges = followMembership(base, built)
+  const handovers = new HandoverRecord({ self, storage, table, isRebuilding: () => bootstrap.isWholeStorage })
+  membershipChanges.subscribe(() => handovers.update())
   buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket has begun a new generation'))
   const setAside = new SetAside({ storage, clock, buckets })
   setAside.onSaved(({ text, ...fields }) => logger.warn(fields, `this node ${text}`))
@@ -110,7 +114,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     },
     (warning) => logger.warn({}, warning),
   )
-  return { ...built, membershipChanges, requests, sharedHosts, setAside, lossGossip }
+  return { ...built, membershipChanges, requests, sharedHosts, setAside, lossGossip, handovers }
 }
 
 /** Applies `--pardon`, and returns the ended runs that still count. */

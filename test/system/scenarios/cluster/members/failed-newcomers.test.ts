@@ -1,6 +1,6 @@
 // A membership change whose new replica fails is taken back by removing that node, at every step before the commit.
 
-import { expect, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { Change } from '../../../../../src/core/membership/changes.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, configure, nodeOf, Scenario, stallsAt } from '../scenario.ts'
@@ -234,6 +234,64 @@ test('the removal of the last awaited member does not hand the data of the other
   await remove(newcomer, true)
   await untilMembers(members.slice(0, 2))
   await expectKeys(first, held)
+})
+
+describe.each(['streaming', 'cutover'] as const)('a replacement that has all data in the %s', (step) => {
+  /** The step waits for the old member, which is then killed. */
+  async function handOver() {
+    const story = await begin(3)
+    const { scenario, cluster, members, first, change, joinUntil } = story
+    const [newcomer, old] = [cluster.add(), members[2]!]
+    await change({ type: 'leave', name: old.name, replacement: newcomer.name })
+    await joinUntil(newcomer, step, old)
+    await scenario.kill(old)
+    const staying = [first, members[1]!, newcomer]
+    const lossesOfEnd = async () => {
+      await story.untilMembers(staying)
+      return staying.flatMap((host) => nodeOf(host).status.cluster().losses ?? []).map(({ cause }) => cause)
+    }
+    return { ...story, newcomer, old, staying, lossesOfEnd }
+  }
+
+  test('raises no alarm if the old member is removed by force, even while all others restart', async () => {
+    const { scenario, first, newcomer, old, staying, remove, lossesOfEnd, expectKeys } = await handOver()
+    await scenario.kill(newcomer)
+    expect((await remove(old, true)).type).toBe('ok')
+    await scenario.cluster.time.runFor(5000)
+    await scenario.kill(...staying.slice(0, 2))
+    await scenario.restart(...staying)
+    expect(await lossesOfEnd()).toEqual([])
+    await expectKeys(first)
+  })
+
+  test('raises no alarm if the old member loses its disk', async () => {
+    const { cluster, first, old, lossesOfEnd, expectKeys } = await handOver()
+    old.disk.wipe()
+    cluster.start(old)
+    expect(await lossesOfEnd()).toEqual([])
+    await expectKeys(first)
+  })
+
+  test.each(['is removed by force', 'loses its disk'])(
+    'does not hide a loss if it loses its own disk, and the old member %s',
+    async (fate) => {
+      const { scenario, cluster, newcomer, old, remove, lossesOfEnd } = await handOver()
+      await scenario.kill(newcomer)
+      for (const { disk } of [newcomer, old]) disk.wipe()
+      await scenario.restart(newcomer)
+      if (fate === 'loses its disk') cluster.start(old)
+      else await remove(old, true)
+      expect(await lossesOfEnd()).not.toEqual([])
+    },
+  )
+
+  test('does not hide a loss if it is removed too', async () => {
+    const { scenario, members, first, newcomer, old, remove, untilMembers } = await handOver()
+    await scenario.kill(newcomer)
+    for (const dead of [old, newcomer]) await remove(dead, true)
+    await untilMembers(members.slice(0, 2))
+    expect(nodeOf(first).status.cluster().losses).toMatchObject([{ cause: 'removal', member: old.name }])
+  })
 })
 
 test('two older newcomers that are dead do not block the removal of each other', async () => {
