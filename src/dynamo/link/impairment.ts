@@ -9,7 +9,7 @@ import type { Frame } from '../../support/protocol/messages.ts'
 export class Impairment {
   readonly #clock: Clock
   readonly #random: Random
-  readonly #cut = new Set<string>()
+  #cut: ReadonlySet<string> = new Set()
   #delayMs = 0
   #dropRate = 0
 
@@ -27,9 +27,8 @@ export class Impairment {
     return this.#cut.size > 0 && this.#cut.has(member)
   }
 
-  setCut(member: string, cut: boolean): void {
-    if (cut) this.#cut.add(member)
-    else this.#cut.delete(member)
+  setCut(members: readonly string[]): void {
+    this.#cut = new Set(members)
   }
 
   set(delayMs: number, dropRate: number): void {

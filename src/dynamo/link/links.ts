@@ -316,9 +316,9 @@ export class PeerLinks implements Peers {
       if (link.peer?.name === member && link.peer.storage === storage) link.close('replaced', detail)
   }
 
-  /** Fault injection: silently drops all traffic to and from the member. */
-  cut(member: string, cut: boolean): void {
-    this.#environment.impairment.setCut(member, cut)
+  /** Fault injection: silently drops all traffic to and from these members, and no longer that of any other. */
+  cut(members: readonly string[]): void {
+    this.#environment.impairment.setCut(members)
   }
 
   /** Fault injection: delays every frame, and drops it with probability `dropRate`. */

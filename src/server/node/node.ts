@@ -336,11 +336,10 @@ export class QuorateNode implements NodeApi {
   get devLinks(): ((given: DevLinks) => void) | null {
     if (!this.#options.dev) return null
     return ({ cut, delayMs, dropRate }) => {
-      const { links, membership, experiments } = this.lifecycle.requireComponents()
+      const { links, experiments } = this.lifecycle.requireComponents()
       experiments.links = { cut, delayMs, dropRate }
-      const isCut = (member: string): boolean =>
-        cut.some(([a, b]) => (a === this.name && b === member) || (b === this.name && a === member))
-      for (const member of membership.table?.names ?? []) links.cut(member, isCut(member))
+      const own = cut.filter((pair) => pair.includes(this.name))
+      links.cut(own.flat().filter((member) => member !== this.name))
       links.impair(delayMs, dropRate)
     }
   }

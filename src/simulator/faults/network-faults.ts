@@ -102,10 +102,10 @@ export class NetworkFaultKinds {
     this.#context.note('impaired-links', `${host.name} by ${delayMs}, without ${away}, for ${durationMs.toFixed(0)}`)
     stability.begin(host.name)
     links.impair(delayMs, random.chance(0.5) ? 0.03 : 0)
-    links.cut(away, true)
+    links.cut([away])
     await wait(time, durationMs)
     links.impair(0, 0)
-    links.cut(away, false)
+    links.cut([])
     await wait(time, delayMs)
     stability.end(host.name)
   }

@@ -370,7 +370,7 @@ describe('a failing network', () => {
   test('a member that is cut off by fault injection falls silent, and comes back afterwards', async () => {
     const world = new World()
     const [a, b] = await world.pair()
-    a.links.cut('b', true)
+    a.links.cut(['b'])
     expect(await codeOf(world.time.runToCompletion(a.links.request('b', write(), { budgetMs: 100 })))).toBe('timeout')
     expect(
       await world.time.runUntilCondition(() => b.changes.includes('a down') && a.changes.includes('b down'), 5000),
@@ -378,7 +378,7 @@ describe('a failing network', () => {
     await world.time.runFor(10_000)
     expect(a.links.reachable('b')).toBe(false)
     expect(b.goodbyes.filter((goodbye) => !goodbye.endsWith('duplicate'))).toEqual([])
-    a.links.cut('b', false)
+    a.links.cut([])
     expect(await world.time.runUntilCondition(() => a.links.reachable('b'), 5000)).toBe(true)
   })
 })
@@ -444,7 +444,7 @@ describe('discovery and admission', () => {
       const lines: Line[] = []
       const [a, b] = await world.pair({ logger: remember(lines) })
       if (end === 'close') await world.time.runToCompletion(b.links.close())
-      else a.links.cut('b', true)
+      else a.links.cut(['b'])
       expect(await world.time.runUntilCondition(() => a.changes.includes('b down'), 10_000)).toBe(true)
       const lost = lines.filter(({ message }) => message === 'peer link lost')
       expect(lost).toEqual([{ level, message: 'peer link lost', fields: { peer: 'b', reason } }])

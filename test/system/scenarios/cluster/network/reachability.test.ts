@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
-import { hears, nodeOf, Scenario } from '../scenario.ts'
+import { configure, hears, nodeOf, Scenario } from '../scenario.ts'
 
 const from = (host: Host, other: Host): string | undefined =>
   nodeOf(host)
@@ -25,6 +25,29 @@ test('when one link is cut, each end knows that other nodes still reach its peer
   }
   cluster.network.healAll()
   await scenario.until(() => from(r0, r1) === 'here' && from(r1, r0) === 'here')
+})
+
+test('healing the links in dev mode also lets the name of a removed member join again', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { cluster, r0, r1, r2 } = scenario
+  for (const host of [r0, r1]) {
+    await scenario.kill(host)
+    configure(host, { dev: true })
+    await scenario.restart(host)
+  }
+  const setCut = (cut: [string, string][]): void => {
+    for (const host of [r0, r1]) nodeOf(host).devLinks!({ cut, delayMs: 0, dropRate: 0 })
+  }
+  setCut([r0, r1].map(({ name }) => [name, r2.name]))
+  await scenario.kill(r2)
+  await cluster.time.runToCompletion(
+    nodeOf(r0).changeMembers([{ type: 'remove', name: r2.name, isForced: true }], true),
+  )
+  await scenario.until(() => from(r0, r2) === undefined && from(r1, r2) === undefined)
+  setCut([])
+  r2.disk.wipe()
+  cluster.start(r2)
+  await scenario.until(() => r2.serving && !cluster.isChanging && hears(r0, r2) && hears(r1, r2))
 })
 
 test('an isolated node is reported as unreachable, reports no other node as down, and returns with its partitions', async () => {
