@@ -2,7 +2,7 @@
 // gathered.
 
 import type { BucketSettings } from '../membership/bucket-settings.ts'
-import type { Change, MemberRemoval } from '../membership/changes.ts'
+import { type Change, type MemberRemoval, replacementOf } from '../membership/changes.ts'
 import type { MemberTable } from '../membership/member-table.ts'
 import type { Proposer } from '../membership/proposer.ts'
 import { effectOf, membersThatCannotReopen, membersToKeep, reopens } from '../membership/reopening.ts'
@@ -30,23 +30,30 @@ export interface GuardFacts {
   readonly isForced: (removal: MemberRemoval) => boolean
 }
 
+/**
+ * `stays` names a member that would stay in the ring despite the change. If it is null, `partitions` would lose too many
+ * primaries, counting the other members in `away`. `pending` names the members whose waiting removal the change
+ * would set off, if that is the cause. `returned` names those that are up, which is a cause by itself.
+ */
+export interface QuorumAtRisk {
+  readonly type: 'quorum-at-risk'
+  readonly partitions: number
+  readonly stays: string | null
+  readonly away: readonly string[]
+  readonly pending: readonly string[]
+  readonly returned: readonly string[]
+}
+
+export interface ReplacementBegun {
+  readonly type: 'replacement-begun'
+  readonly name: string
+  /** The node whose removal undoes it, and the members that are too old for that. Null if it has ended. */
+  readonly undo: { readonly newNode: string; readonly older: readonly string[] } | null
+}
+
 export type Refusal =
-  /**
-   * `stays` names a member that could not be removed even by force. If it is null, `partitions` would lose too many
-   * primaries, counting the other members in `away`. `pending` names the members whose waiting removal the change
-   * would set off, if that is the cause. `returned` names those that are up, which is a cause by itself.
-   */
-  | {
-      readonly type: 'quorum-at-risk'
-      readonly partitions: number
-      readonly stays: string | null
-      readonly away: readonly string[]
-      readonly pending: readonly string[]
-      readonly returned: readonly string[]
-      /** Whether a `w` counted that a bucket no longer has. */
-      readonly hasLowerW?: boolean
-    }
-  | { readonly type: 'replacement-begun'; readonly name: string }
+  | QuorumAtRisk
+  | ReplacementBegun
   | { readonly type: 'upgrade-required'; readonly feature: string; readonly members: readonly string[] }
   | { readonly type: 'not-serving'; readonly detail: string }
 
@@ -180,10 +187,21 @@ function refusalToSupersede(table: MemberTable, by: Proposer, changes: readonly 
   const superseding = changes.find((change) => supersedes(table, change))
   if (superseding === undefined) return null
   const { transitions } = table
-  if (transitions.isBeingReplaced(superseding.name)) return { type: 'replacement-begun', name: superseding.name }
+  if (transitions.isBeingReplaced(superseding.name)) return replacementBegun(table, by, superseding.name)
   const members = by.membersWithout('cancellations')
   if (members.length > 0) return { type: 'upgrade-required', feature: 'changing a pending replacement', members }
   return transitions.mayCancel(by.name)
     ? null
     : { type: 'not-serving', detail: 'this node is being removed: ask another member' }
+}
+
+export function replacementBegun(
+  { transitions }: MemberTable,
+  by: Pick<Proposer, 'membersWithout'>,
+  name: string,
+): ReplacementBegun {
+  const [newNode] = transitions.changes.flatMap((change) => (change.name === name ? (replacementOf(change) ?? []) : []))
+  if (newNode === undefined) return { type: 'replacement-begun', name, undo: null }
+  const older = by.membersWithout('reopening').filter((one) => one !== newNode && !transitions.removed.has(one))
+  return { type: 'replacement-begun', name, undo: { newNode, older } }
 }

@@ -94,7 +94,7 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
       applies: (name) => conditions.get(name) === 'rebuilding',
       what: 'Some members are rebuilding and need its data',
       advice:
-        'Start the dead host again if its disk still exists. Otherwise use "quorate cluster remove", which may need --force.',
+        'Start the dead host again if its disk still exists. Otherwise use "quorate cluster remove", which may need --force and then loses the writes that no other member has.',
     },
   ]
   for (const { applies, what, advice } of rules)
@@ -107,7 +107,8 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
 
 /** `ownedBy` gives the partition replicas that a member holds now, for all replication factors in use. */
 export function obstacleInPlan(survey: Survey, plan: Prediction, ownedBy: (member: string) => number): string | null {
-  const byForce = 'Start the dead host again, or use "quorate cluster remove --force".'
+  const byForce =
+    'Start the dead host again. Only if it is gone for good, use "quorate cluster remove --force", which loses the writes that no other member has.'
   const resyncing = plan.away.filter((name) => !survey.gone.includes(name))
   if (resyncing.length > 0) return `Some members are resyncing or being removed: ${named(resyncing)}. ${byForce}`
   if (plan.quorumsAtRisk > 0)

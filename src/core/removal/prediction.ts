@@ -76,9 +76,17 @@ function planOfFactor(
   // Assume that the change in progress has completed by then.
   const history = step === 'committed' ? layouts : [...layouts, next]
   const before = new Ring(history, params.partitions)
-  const historyAfter = removesAllThatStay(table, changes)
-    ? [...layouts, layoutAfter(layouts.at(-1) ?? next, [...transitions.changes, ...changes])]
-    : [...history, layoutAfter(next, withReplacements(table, changes))]
+  // The running transition goes on without a joining node that is removed, so nothing ever moves to that node.
+  const undoesJoin =
+    step === 'streaming' &&
+    changes.every(({ type }) => type === 'remove') &&
+    changes.some(({ name }) => !transitions.mayPropose(name))
+  const current = new Ring(layouts, params.partitions)
+  const start = undoesJoin ? current : before
+  const historyAfter =
+    undoesJoin || removesAllThatStay(table, changes)
+      ? [...layouts, layoutAfter(layouts.at(-1) ?? next, [...transitions.changes, ...withReplacements(table, changes)])]
+      : [...history, layoutAfter(next, withReplacements(table, changes))]
   const after = new Ring(historyAfter, params.partitions)
   // Include pending removals: two removals in a row are as risky as two at once.
   const gone = new Set([
@@ -98,11 +106,11 @@ function planOfFactor(
   }
   const partitions = Array.from({ length: params.partitions }, (_, partition) => partitionId(partition, n))
   const moved = partitions.reduce((sum, partition) => {
-    const primaries = before.primaries(partition)
+    const primaries = start.primaries(partition)
     return sum + after.primaries(partition).filter((primary) => !primaries.includes(primary)).length
   }, 0)
   // Until the change in progress completes, the old primaries count as well.
-  const effective = step === 'committed' ? [before] : [before, new Ring(layouts, params.partitions)]
+  const effective = step === 'committed' ? [before] : [before, current]
   const atRisk = partitions.filter((partition) =>
     effective.some((ring) => {
       const primaries = ring.primaries(partition)
@@ -122,7 +130,7 @@ function planOfFactor(
     quorumsAtRisk: atRisk.length,
     away: [...away].sort(),
     needsForce: (isRemoval && atRisk.length > 0) || memberThatMustStay(table, changes.map(unforced)) !== null,
-    members: names.map((name) => ({ name, before: owned(before, name), after: owned(after, name) })),
+    members: names.map((name) => ({ name, before: owned(start, name), after: owned(after, name) })),
   }
 }
 

@@ -1,7 +1,8 @@
 // The interface that a running node offers to its front ends and to tests: `NodeApi` for what acts on the cluster, and
 // `StatusApi` for what reports on it.
 
-import type { Refusal } from '../../core/removal/decision.ts'
+import type { QuorumAtRisk, Refusal, ReplacementBegun } from '../../core/removal/decision.ts'
+import type { WayOut } from '../../core/removal/way-out.ts'
 import type { Feature } from '../../core/feature-levels.ts'
 import type { MayName } from '../../core/findings.ts'
 import type { BucketChange } from '../../dynamo/cluster/buckets/bucket-registry.ts'
@@ -48,7 +49,8 @@ export type MembersOverview = Pick<Overview, 'cluster' | 'reports' | 'events'>
 
 export type CancelOutcome =
   | { readonly type: 'cancelled' }
-  | { readonly type: 'unknown-member' | 'no-replacement' | 'replacement-begun'; readonly name: string }
+  | { readonly type: 'unknown-member' | 'no-replacement'; readonly name: string }
+  | ReplacementBegun
   | {
       readonly type: 'members-unreachable'
       readonly members: readonly string[]
@@ -63,7 +65,9 @@ export type MembersOutcome =
   /** The change has an invalid member name or zone. */
   | { readonly type: 'bad-change'; readonly name: string }
   | { readonly type: 'table-full'; readonly detail: string }
-  | Refusal
+  /** `hasLowerW` says whether a `w` counted that a bucket no longer has. */
+  | (QuorumAtRisk & { readonly hasLowerW: boolean; readonly wayOut: WayOut })
+  | Exclude<Refusal, QuorumAtRisk>
   | NotServing
 
 export type { BucketState, ChangesOptions, ChangesOutcome, NoSnapshot, ScriptRequest, WatchListener }

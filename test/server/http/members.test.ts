@@ -68,8 +68,8 @@ test('removing a member requires force if quorums are at risk', async () => {
   vi.mocked(node).changeMembers.mockImplementationOnce(changeMembers).mockImplementationOnce(changeMembers)
   const [status, problem] = await ask('POST', '/members/node-1/remove')
   expect([status, problem]).toMatchObject([409, { code: 'quorum-at-risk', partitions: 16 }])
-  // The detail also names the flag, because the CLI prints it.
-  expect(problem['detail']).toContain('"force": true (--force)')
+  expect(problem['detail']).toContain('"quorate cluster leave node-1" (POST /v1/cluster/members/node-1/leave)')
+  expect(problem['detail']).not.toContain('force')
   expect(await ask('POST', '/members/node-1/remove', { force: false })).toMatchObject([409, {}])
   expect((await ask('POST', '/members/node-1/remove', { force: true }))[0]).toBe(200)
   expect(changed).toEqual([[true, { type: 'remove', name: 'node-1', isForced: true }]])
@@ -164,7 +164,7 @@ test('names, zones and weights are accepted exactly where the flags accept them'
 test.each([
   [{ type: 'cancelled' }, 200, { homesMoved: 0, setsOff: [] }],
   [{ type: 'no-replacement', name: 'node-2' }, 404, { code: 'no-replacement' }],
-  [{ type: 'replacement-begun', name: 'node-2' }, 409, { code: 'replacement-begun' }],
+  [{ type: 'replacement-begun', name: 'node-2', undo: null }, 409, { code: 'replacement-begun' }],
   [{ type: 'upgrade-required', feature: 'cancelling', members: ['node-1'] }, 409, { code: 'upgrade-required' }],
   [
     { type: 'members-unreachable', members: ['node-1'], outcome: 'unknown' },

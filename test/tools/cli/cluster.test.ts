@@ -371,6 +371,23 @@ test('remove asks on a terminal before it drops a reachable member, and only war
   }
 })
 
+test('a plan that would be refused names --force only for a member that is down', async () => {
+  const members = [
+    { name: 'up', status: 'alive', reachableFrom: 'here' },
+    { name: 'down', status: 'unreachable', reachableFrom: 'nowhere' },
+  ]
+  const refused = { ...plan, needsForce: true }
+  node = await fakeNode(({ method }) => ({ status: 200, body: method === 'GET' ? { members } : refused }))
+  for (const [flag, name, advised] of [
+    ['--remove', 'up', ['cluster leave up']],
+    ['--remove', 'down', ['--force']],
+    ['--leave', 'up', []],
+  ] as const) {
+    const { stderr } = await runCli(['cluster', 'plan', flag, name, '--url', node.url])
+    expect(['cluster leave up', '--force'].filter((text) => stderr.includes(text))).toEqual(advised)
+  }
+})
+
 test('every change that leaves fewer members than the n of a bucket warns', async () => {
   let left = 2
   const buckets = [2, 5].map((n) => ({ name: `of-${n}`, n }))
@@ -456,7 +473,7 @@ test('plan accepts any number of joining nodes, with their zones', async () => {
   })
   const { stderr } = await runCli(['cluster', 'plan', '--join', 'd', '--url', node.url])
   await runCli(['cluster', 'plan', '--join', 'd=b', 'e', '--url', node.url])
-  expect(stderr).toContain('needs --force')
+  expect(stderr).toContain('would be refused')
   expect(stderr).toContain('--join d has no effect: it is a member already')
   expect(seen).toMatchObject([
     { join: [{ name: 'd', zone: '' }] },

@@ -52,7 +52,9 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
     [planned, reachability, isRemoval],
   )
   const needsForce = isRemoval && plan.value?.needsForce === true
-  const isConfirmed = !isRemoval || (confirmation === name && (isForced || !needsForce))
+  // A running member can hand off its data, so its removal is never forced.
+  const mayForce = needsForce && !isRunning
+  const isConfirmed = !isRemoval || (confirmation === name && (!needsForce || (mayForce && isForced)))
   const isReady = Boolean(plan.value) && typed === planned && isConfirmed && !action.isBusy
   const setsOff = plan.value?.setsOff ?? []
   const removed = [
@@ -112,7 +114,7 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
           <Notice tone="warn">{name} serves this page, so you will have to open the console on another member.</Notice>
         )}
         {kind === 'remove' && isRunning && (
-          <Notice tone="warn">{name} is still running. Let it leave instead, so that it hands off its data.</Notice>
+          <Notice tone="warn">{`${name} is still running. Let it leave instead${polled.cluster.change ? ' once the running change has ended' : ''}, so that it hands off its data.`}</Notice>
         )}
         <Failure error={plan.error} retry={plan.reload} />
         {plan.value === undefined && !plan.error && <Loading what="the plan" />}
@@ -132,10 +134,10 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
             been removed.
           </Notice>
         )}
-        {needsForce && (
+        {mayForce && (
           <CheckField
             label="Force the removal"
-            hint="The missing members are dead, and I accept that acknowledged writes may be lost."
+            hint="The missing members cannot be started again, and I accept the loss of the data that only they have."
             value={isForced}
             onChange={setForced}
           />

@@ -11,6 +11,7 @@ import { whyListingFailed, whyQuorumNotMet, whyStorageFull, withFixedQuorum } fr
 import { whyPreconditionFailed } from './preconditions.ts'
 import { type Problem, type ProblemCode, Refusal, refusalOf } from './problems.ts'
 import { problemOfSnapshot } from './snapshot-failures.ts'
+import { begunInWords, riskInWords } from './unsafe-changes.ts'
 import { bucketCommand, quoted, WAYS_OUT_OF_SIBLINGS } from './wording.ts'
 import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../../core/data-types/collection.ts'
 
@@ -168,13 +169,13 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
         return {
           code: 'value-lost',
           detail:
-            'the key is absent, but it may have been lost, because its partition had no intact replica after damage; restore a backup, and then run quorate repair --accept-loss',
+            'the key is absent, but it may have been lost, because its partition had no intact replica after damage; "quorate cluster" says which buckets to restore',
           fields: { outcome: 'not-applied', absent: true },
         }
       return {
         code: 'value-lost',
         detail:
-          'the value is damaged on the disk of every replica; overwrite the key with Quorate-Context: latest, delete it, or restore it from a backup',
+          'the value is damaged on the disk of every replica; overwrite the key with Quorate-Context: latest, delete it, or restore only it with "quorate restore FILE --bucket NAME --prefix KEY"',
         fields: { outcome: 'not-applied' },
       }
     case 'retry-too-old':
@@ -411,30 +412,12 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
     case 'quorum-at-risk':
       return { code: outcome.type, detail: riskInWords(outcome), fields: { partitions: outcome.partitions } }
     case 'replacement-begun':
-      return {
-        code: outcome.type,
-        detail: `an earlier replacement of ${outcome.name} has begun to move data, so it cannot be changed; let it finish, or undo it with "quorate cluster remove" on its new node`,
-      }
+      return { code: outcome.type, detail: begunInWords(outcome, 'changed') }
     case 'upgrade-required':
       return upgradeRequired(outcome)
     case 'not-serving':
       return notReady(outcome.detail)
   }
-}
-
-function riskInWords(outcome: Extract<MembersOutcome, { readonly type: 'quorum-at-risk' }>): string {
-  const { partitions, stays, away, pending, returned, hasLowerW } = outcome
-  if (returned.length > 0)
-    return `this change would carry out the pending removal of ${returned.join(', ')}, which is up; the replacement becomes a handover once all members run 0.5.0 or later, so finish the upgrade, or send the request to another member`
-  const others = `, because they also lack ${away.join(', ')} (unreachable, rebuilding, resyncing or being removed)`
-  const lowerW = "; a bucket's earlier, lower w counts until all members have been up and have synced"
-  let risk = `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes`
-  if (away.length > 0) risk += others
-  if (hasLowerW === true) risk += lowerW
-  const why = stays === null ? risk : `too few members would be left without ${stays}`
-  return pending.length > 0
-    ? `this change would also carry out the pending removal of ${pending.join(', ')}, and ${why}; first cancel the replacement ("quorate cluster cancel ${pending[0]}"), or remove the member by force if it is gone for good`
-    : `${why}; to remove permanently failed members anyway, send "force": true (--force); at least one member must remain`
 }
 
 export function problemOfCancel(outcome: Exclude<CancelOutcome, { readonly type: 'cancelled' }>): Problem {
@@ -444,10 +427,7 @@ export function problemOfCancel(outcome: Exclude<CancelOutcome, { readonly type:
     case 'no-replacement':
       return { code: outcome.type, detail: `${outcome.name} has no pending replacement, so there is nothing to cancel` }
     case 'replacement-begun':
-      return {
-        code: outcome.type,
-        detail: `the replacement of ${outcome.name} has begun to move data, so it cannot be cancelled; to undo it, use "quorate cluster remove" on its new node`,
-      }
+      return { code: outcome.type, detail: begunInWords(outcome, 'cancelled') }
     case 'members-unreachable': {
       const { members } = outcome
       const fields = { members, outcome: outcome.outcome }

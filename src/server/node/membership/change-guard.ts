@@ -16,6 +16,7 @@ import { poll } from '../status/poll.ts'
 import { unsyncedWithout } from './survivor-sync.ts'
 import { exchangeMemberTables } from './table-exchange.ts'
 import { isGuarded, judge, type Decision } from '../../../core/removal/decision.ts'
+import { wayOutOf } from '../../../core/removal/way-out.ts'
 import { waitsOf } from '../status/waits.ts'
 
 export interface GuardHooks {
@@ -74,7 +75,9 @@ export async function guardedChange(
   if (isOutdated || refusal) {
     await withdraw()
     if (isOutdated) return null
-    return refusal?.type === 'quorum-at-risk' ? { ...refusal, hasLowerW } : refusal
+    if (refusal?.type !== 'quorum-at-risk') return refusal
+    const { replicationFactors: factors, configured } = components.buckets
+    return { ...refusal, hasLowerW, wayOut: wayOutOf({ table, up, factors, configured }, requested, pending) }
   }
   await propose(decision)
   if (requested.some((removal) => isMissingFrom(membership.table, removal))) {

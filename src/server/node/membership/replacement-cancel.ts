@@ -7,6 +7,7 @@
 
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import type { Proposer } from '../../../core/membership/proposer.ts'
+import { replacementBegun } from '../../../core/removal/decision.ts'
 import { membersGivenUp } from '../../../core/removal/replacements.ts'
 import type { CancelOutcome } from '../api.ts'
 import type { Components } from '../components.ts'
@@ -38,8 +39,9 @@ export async function cancelReplacement(
   }
 
   const unconfirmed = neededAmong(await exchangeMemberTables(components, options), table, name)
-  const after = membership.table?.transitions
-  if (!after?.names.has(name) || after.isBeingReplaced(name)) return { type: 'replacement-begun', name }
+  const latest = membership.table ?? table
+  const after = latest.transitions
+  if (!after.names.has(name) || after.isBeingReplaced(name)) return replacementBegun(latest, membership.proposer, name)
   if (unconfirmed.length > 0) return { type: 'members-unreachable', members: unconfirmed, outcome: 'unknown' }
   if (after.pendingReplacements.some((change) => change.name === name))
     return { type: 'members-unreachable', members: [publisher], outcome: 'unknown' }
@@ -55,7 +57,7 @@ export function refusalOfCancel(
 ): CancelOutcome | null {
   const { transitions } = table
   if (!transitions.names.has(name)) return { type: 'unknown-member', name }
-  if (transitions.isBeingReplaced(name)) return { type: 'replacement-begun', name }
+  if (transitions.isBeingReplaced(name)) return replacementBegun(table, by, name)
   const missing = neededAmong(silent, table, name)
   if (missing.length > 0) return { type: 'members-unreachable', members: missing, outcome: 'not-applied' }
   if (!transitions.pendingReplacements.some((change) => change.name === name)) return { type: 'no-replacement', name }

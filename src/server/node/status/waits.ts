@@ -11,7 +11,7 @@ import type { StorageLayer } from '../storage-layer.ts'
 /** What the advice adds to the command of a removal, by whether that needs force. */
 const FORCE = {
   no: '',
-  yes: ' with --force',
+  yes: ' with --force, which loses the writes that no other member has',
   maybe: ', which may need --force and then loses the writes that no other member has',
 } as const
 
@@ -110,7 +110,7 @@ function describeHeld({ type, name }: Change, removals: readonly Change[], isUp:
     ? ['which is up', 'Upgrade all members, and the replacement becomes a handover.']
     : [
         'which could lose writes',
-        `Start that member, or run "quorate cluster cancel ${removed}". If it is gone for good, run "quorate cluster remove ${removed} --force". ` +
+        `Start that member, or run "quorate cluster cancel ${removed}". If it is gone for good, run "quorate cluster remove ${removed} --force", which loses the writes that no other member has. ` +
           `${removalByHttp(removed, true)} To cancel, send DELETE /v1/cluster/members/${removed}/replace.`,
       ]
   const message = `${what} is waiting, because it would carry out the pending removal of ${removed}, ${why}.`

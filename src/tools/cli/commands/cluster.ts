@@ -58,9 +58,11 @@ export function register(command: Command, io: CommandIo): void {
           .map(([name, joiningNode]) => ({ name, with: joiningNode })),
         set,
       }
-      const planned = await withNode(nodeFlags(plan), io, (node) =>
-        change({ command: plan, node, io }, 'POST', '/v1/cluster/plan', body),
-      )
+      const planned = await withNode(nodeFlags(plan), io, async (node) => {
+        const answer = await change({ command: plan, node, io }, 'POST', '/v1/cluster/plan', body)
+        if (answer.get('needsForce') === true) warn(io, await refusalInWords(node, remove, replace.length > 0))
+        return answer
+      })
       const members = objectsAt(planned, 'members')
       for (const { name } of body.join) {
         if (members.some((one) => textAt(one, 'name') === name && (numberAt(one, 'before') ?? 0) > 0))
@@ -77,13 +79,13 @@ export function register(command: Command, io: CommandIo): void {
     )
   subcommand('remove', 'drop dead members without a handover, or undo the join of a new node')
     .argument('<member...>')
-    .option('--force', 'proceed even if some partitions lose their quorum')
+    .option('--force', FORCE)
     .option('--wait', WAIT)
     .option('-y, --yes', 'do not ask before removing a member that is still reachable')
     .action(
       (named: readonly string[], { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
         withMembers(remove, io, named, async (context) => {
-          for (const name of named) await confirmRemoval(context.cluster, io, name, yes)
+          for (const name of named) await confirmRemoval(context.cluster, io, name, { force, yes })
           // The change cannot finish while another dead member is still expected to take part.
           for (const name of named) await change(context, 'POST', `${memberPath(name)}/remove`, { force })
           await awaitGoal(context, { type: 'remove', members: named })
@@ -92,7 +94,7 @@ export function register(command: Command, io: CommandIo): void {
   subcommand('replace', 'let a new node take over the partitions of a member, dead or alive')
     .argument('<member>')
     .requiredOption('--with <name>', 'the new node; start it with --join, before or after this command')
-    .option('--force', 'proceed even if some partitions lose their quorum')
+    .option('--force', FORCE)
     .option('--wait', WAIT)
     .action((member: string, given: { with: string; force?: boolean }, replace: Command) =>
       withMembers(replace, io, [member], async (context) => {
@@ -144,13 +146,34 @@ function weightOf(flag: string, text: string): number {
   throw new UsageError(`--${flag}: a weight is a number such as 2 or 0.5 (got ${quote(text)})`)
 }
 
+/** Says that a planned change would be refused. It names `--force` only if that would remove members that are down. */
+async function refusalInWords(node: NodeClient, removed: readonly string[], replaces: boolean): Promise<string> {
+  const refused = 'this change would be refused as unsafe'
+  if (removed.length === 0 && !replaces) return refused
+  const cluster = (await node.lookUp('/v1/cluster', 'members')) ?? jsonObject(null)
+  const running = objectsAt(cluster, 'members')
+    .filter(isReachable)
+    .map(nameOf)
+    .filter((name) => removed.includes(name))
+  if (running.length === 0)
+    return `${refused}; start the members that are down. If they are gone for good, it needs --force, which loses the data that no other member has`
+  const when = jsonObject(cluster.get('change')).size > 0 ? 'once the running change has ended, ' : ''
+  return `${refused}; ${when}"quorate cluster leave ${running.join(' ')}" hands over the data first`
+}
+
 /** Removal skips the handover, so a member that still runs should leave instead. Throws if the user declines. */
-async function confirmRemoval(cluster: JsonObject, io: CommandIo, name: string, yes: boolean): Promise<void> {
+async function confirmRemoval(
+  cluster: JsonObject,
+  io: CommandIo,
+  name: string,
+  { force, yes }: Readonly<Record<'force' | 'yes', boolean>>,
+): Promise<void> {
   const member = findMember(cluster, name)
   if (member === undefined || !isReachable(member)) return
   const isJoining = textsAt(jsonObject(cluster.get('change')), 'joining').includes(name)
+  const forced = ', but with --force it drops its replicas without a handover if the join ends first; leave out --force'
   const effect = isJoining
-    ? 'undoes its join'
+    ? `undoes its join${force ? forced : ''}`
     : `drops its replicas without a handover; "quorate cluster leave ${name}" hands them over first`
   warn(io, `${name} is reachable, and "remove" ${effect}`)
   if (yes || !isInteractive(io) || (await confirm(io, `Remove ${name} anyway?`))) return
@@ -325,10 +348,7 @@ async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
   const lost = risk
     ? `; ${counted(risk, 'partition')} would lose ${risk === 1 ? 'its' : 'their'} quorum without ${textsAt(plan, 'away').join(', ')}`
     : ''
-  printStatus(
-    io,
-    `${moved} of ${counted(primaries, 'partition replica')} ${moved === 1 ? 'moves' : 'move'}${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
-  )
+  printStatus(io, `${moved} of ${counted(primaries, 'partition replica')} ${moved === 1 ? 'moves' : 'move'}${lost}`)
   for (const pending of objectsAt(plan, 'setsOff')) printStatus(io, setOffInWords(pending))
   const unsynced = textsAt(plan, 'unsynced').join(', ')
   if (unsynced !== '')
@@ -353,6 +373,7 @@ function isAwaited(command: Command): boolean {
 
 const LEAVE = '/v1/cluster/leave'
 const DONE = 'done: all data has moved'
+const FORCE = 'for a member that is gone for good: accept losing the data that no other member has'
 const WAIT = 'wait until all data has moved, and show progress'
 
 const HEAD = ['name', 'status', 'clients', 'peers', 'zone', 'weight', 'partitions', 'heard', 'storage', 'version']

@@ -2,6 +2,8 @@
 
 import { describe, expect, test, vi } from 'vitest'
 import type { Change } from '../../../../../src/core/membership/changes.ts'
+import { problemOfCancel, problemOfMembers } from '../../../../../src/server/http/errors/failures.ts'
+import type { MembersOutcome } from '../../../../../src/server/node/api.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, configure, nodeOf, Scenario, stallsAt } from '../scenario.ts'
 
@@ -10,6 +12,8 @@ const KEYS = Array.from({ length: 100 }, (_, i) => `key ${i}`)
 const membershipAt = (host: Host) => host.node!.components!.membership
 const changeAt = (host: Host) => membershipAt(host).table!.transitions
 const placesAt = (host: Host) => KEYS.map((key) => nodeOf(host).status.place(BUCKET, key).preferenceList)
+
+const adviceOf = (outcome: MembersOutcome) => (outcome.type === 'ok' ? '' : problemOfMembers(outcome).detail)
 
 type Step = 'streaming' | 'cutover'
 
@@ -117,6 +121,93 @@ test('a replacement can be undone while its new node runs, and then be tried aga
   cluster.start(newcomer)
   await scenario.until(() => first.fatal !== null)
   await checks.expectKeys(members[1]!)
+})
+
+test('a running newcomer whose removal is refused leaves after its join, under the writes of a client', async () => {
+  const { scenario, cluster, members, first, change, remove, joinUntil, untilMembers, expectKeys } = await begin(2)
+  const newcomer = cluster.add()
+  const written: string[] = []
+  const write = async () => {
+    const key = `written ${written.length}`
+    await scenario.write(first, key, {}, key)
+    written.push(key)
+  }
+  const resume = await joinUntil(newcomer, 'cutover', newcomer)
+  await write()
+  const early = adviceOf(await remove(newcomer, false))
+  expect(early).toMatch(`"quorate cluster --wait"), then run "quorate cluster leave ${newcomer.name}"`)
+  resume()
+  await untilMembers([...members, newcomer])
+  const late = adviceOf(await remove(newcomer, false))
+  expect(late).toMatch(`data: run "quorate cluster leave ${newcomer.name}"`)
+  expect(early + late).not.toContain('force')
+
+  await change({ type: 'leave', name: newcomer.name }, newcomer)
+  while (changeAt(first).names.has(newcomer.name)) await write()
+  await expectKeys(first, [...KEYS, ...written])
+})
+
+test('the refusal to remove a dead newcomer says what force would lose, before and after the commit', async () => {
+  const { scenario, cluster, members, remove, joinUntil, untilMembers } = await begin(2)
+  const newcomer = cluster.add()
+  const resume = await joinUntil(newcomer, 'cutover', members[1]!)
+  await scenario.kill(newcomer)
+  const keys = `every key in 5 partitions of the buckets with n=1 ("${BUCKET}")`
+  const early = adviceOf(await remove(newcomer, false))
+  expect(early).toMatch(/start \S+ again.*, which loses nothing. Only if \S+ is gone for good.*--force/)
+  expect(early).toContain(`, and if the running change ends first, ${keys}`)
+  resume()
+  await scenario.restart(newcomer)
+  await untilMembers([...members, newcomer])
+  await scenario.kill(newcomer)
+  expect(adviceOf(await remove(newcomer, false))).toContain(`, and ${keys}`)
+})
+
+test('a removal that is unsafe because a second member is down advises to bring that one back', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { cluster, r0, r1, r2 } = scenario
+  const remove = () =>
+    cluster.time.runToCompletion(nodeOf(r0).changeMembers([{ type: 'remove', name: r2.name, isForced: false }], true))
+  await scenario.kill(r1, r2)
+  expect(adviceOf(await remove())).toContain(`bring back ${r1.name}, and try again. Only if ${r2.name} and ${r1.name}`)
+  await scenario.restart(r1)
+  expect((await remove()).type).toBe('ok')
+})
+
+test('the last member is told to add another, whether it is to leave or to be removed', async () => {
+  const { first, change, remove } = await begin(1)
+  for (const outcome of [await change({ type: 'leave', name: first.name }), await remove(first, false)]) {
+    expect(adviceOf(outcome)).toContain('start another node with --join')
+    expect(adviceOf(outcome)).not.toContain('force')
+  }
+})
+
+test.each([1, 3])('the plan for undoing a replacement among %i members moves nothing', async (nodes) => {
+  const { cluster, members, first, change, remove, joinUntil, expectUndone } = await begin(nodes)
+  const newcomer = cluster.add()
+  await change({ type: 'leave', name: first.name, replacement: newcomer.name })
+  await joinUntil(newcomer, 'streaming', newcomer)
+  const outcome = await remove(newcomer, false)
+  const plan = outcome.type === 'ok' ? outcome.plan : null
+  expect(plan?.homesMoved).toBe(0)
+  expect(plan?.members.filter(({ after }) => after > 0).map(({ name }) => name)).toEqual(
+    members.map(({ name }) => name),
+  )
+  await expectUndone()
+})
+
+test.each([6, 7])('beside a member of level %i, a late cancellation advises only an undo that works', async (level) => {
+  const { scenario, cluster, members, first, change, joinUntil } = await begin(3)
+  const [other, newcomer] = [members[2]!, cluster.add()]
+  await scenario.kill(other)
+  configure(other, { featureLevel: level })
+  await scenario.restart(other)
+  await change({ type: 'leave', name: first.name, replacement: newcomer.name })
+  await joinUntil(newcomer, 'streaming', newcomer)
+  const outcome = await cluster.time.runToCompletion(nodeOf(first).cancelReplacement(first.name))
+  const advice = outcome.type === 'cancelled' ? '' : problemOfCancel(outcome).detail
+  expect(advice.includes(`"quorate cluster remove ${newcomer.name}"`)).toBe(level === 7)
+  expect(advice.includes(`before ${other.name} is upgraded`)).toBe(level === 6)
 })
 
 test('a reopening waits for a member that is down, and survives the restart of all others', async () => {

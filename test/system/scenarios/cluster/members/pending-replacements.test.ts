@@ -211,7 +211,7 @@ test('a second replacement is refused at level 3, and once the first moves data'
   expect(await ask(scenario, r0, second)).toMatchObject({ type: 'upgrade-required', members: [r1.name] })
   await scenario.kill(r1)
   await cluster.time.runToCompletion(r0.node!.components!.membership.propose(weightOf(r0)))
-  expect(await ask(scenario, r0, second)).toEqual({ type: 'replacement-begun', name: r2.name })
+  expect(await ask(scenario, r0, second)).toMatchObject({ type: 'replacement-begun', name: r2.name })
 })
 
 test('no request sets off a removal that has become unsafe while its member was dead', async () => {
@@ -496,7 +496,7 @@ test('a cancellation needs all other members and feature level 4, and comes too 
   expect(await cancel(scenario, r0, r2)).toMatchObject({ type: 'upgrade-required', members: [r1.name] })
   cluster.start(cluster.add())
   await scenario.until(() => nodeOf(r1).status.cluster().change !== null)
-  expect(await cancel(scenario, r0, r2)).toEqual({ type: 'replacement-begun', name: r2.name })
+  expect(await cancel(scenario, r0, r2)).toMatchObject({ type: 'replacement-begun', name: r2.name })
 })
 
 test('after a cancellation, a node of feature level 3 is told to upgrade', async () => {

@@ -1,0 +1,63 @@
+// Says why a membership change is refused, and what to do instead.
+
+import { named, subject } from '../../../core/name-list.ts'
+import type { ReplacementBegun } from '../../../core/removal/decision.ts'
+import type { OnlyCopies, WayOut } from '../../../core/removal/way-out.ts'
+import type { MembersOutcome } from '../../node/api.ts'
+import { quoted } from './wording.ts'
+
+export function riskInWords(outcome: Extract<MembersOutcome, { readonly type: 'quorum-at-risk' }>): string {
+  const { partitions, stays, away, pending, returned, hasLowerW, wayOut } = outcome
+  if (returned.length > 0)
+    return `this change would carry out the pending removal of ${returned.join(', ')}, which is up; the replacement becomes a handover once all members run 0.5.0 or later, so finish the upgrade, or send the request to another member`
+  const others = `, because they also lack ${away.join(', ')} (unreachable, rebuilding, resyncing or being removed)`
+  const lowerW = "; a bucket's earlier, lower w counts until all members have been up and have synced"
+  let risk = `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes`
+  if (away.length > 0) risk += others
+  if (hasLowerW) risk += lowerW
+  const why = stays === null ? risk : `too few members would be left without ${stays}`
+  if (pending.length === 0) return `${why}; ${wayOutInWords(wayOut, 'send "force": true (--force)')}`
+  const advice = wayOutInWords(wayOut, `run "quorate cluster remove ${pending.join(' ')} --force"`)
+  return `this change would also carry out the pending removal of ${pending.join(', ')}, and ${why}; first cancel the replacement ("quorate cluster cancel ${pending[0]}"), or ${advice}`
+}
+
+function wayOutInWords(wayOut: WayOut, howToForce: string): string {
+  switch (wayOut.type) {
+    case 'leave': {
+      const { member, isChanging, isLast } = wayOut
+      const steps = [
+        ...(isChanging ? ['wait for the running change to end ("quorate cluster --wait")'] : []),
+        ...(isLast ? ['start another node with --join'] : []),
+        `run "quorate cluster leave ${member}" (POST /v1/cluster/members/${member}/leave)`,
+      ]
+      return `${member} is running, so keep it running and let it hand over its data: ${steps.join(', then ')}`
+    }
+    case 'wait':
+      return `${wayOut.member} is running and is leaving already, so keep it running until that has ended ("quorate cluster --wait")`
+    case 'restart-or-force': {
+      const { members, alsoDown, onlyCopies } = wayOut
+      const others = alsoDown.length > 0 ? ` Otherwise bring back ${named(alsoDown)}, and try again.` : ''
+      const gone = subject([...members, ...alsoDown], 'is', 'are')
+      return `start ${named(members)} again or repair the network, which loses nothing.${others} Only if ${gone} gone for good, ${howToForce}, which loses ${lossInWords(onlyCopies)}`
+    }
+    case 'add-member':
+      return 'at least one member must remain, so first start another node with --join'
+  }
+}
+
+function lossInWords({ partitions, factors, buckets, isAfterCommit }: OnlyCopies): string {
+  const writes = 'the writes that no other member has'
+  if (partitions === 0) return writes
+  const names = buckets.length > 0 ? ` (${named(buckets.map((bucket) => quoted(bucket)))})` : ''
+  const where = `${partitions} ${partitions === 1 ? 'partition' : 'partitions'} of the buckets with n=${factors.join(' or n=')}${names}`
+  return `${writes}, and ${isAfterCommit ? 'if the running change ends first, ' : ''}every key in ${where}`
+}
+
+export function begunInWords({ name, undo }: ReplacementBegun, verb: 'changed' | 'cancelled'): string {
+  const begun = `the replacement of ${name} has begun to move data, so it cannot be ${verb}`
+  if (undo === null) return begun
+  const removal = `"quorate cluster remove ${undo.newNode}"`
+  return undo.older.length === 0
+    ? `${begun}; let it finish, or undo it with ${removal}`
+    : `${begun}; let it finish. It cannot be undone before ${subject(undo.older, 'is', 'are')} upgraded, because until then ${name} leaves even if its new node is removed`
+}
