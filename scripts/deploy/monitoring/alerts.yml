@@ -252,7 +252,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Keys may be lost, because some partitions had no intact replica'
-          do: 'Run quorate cluster to see the member. Restore a backup, and then run quorate repair --accept-loss.'
+          do: 'Run quorate cluster to see the affected buckets. Restore only those, and then run quorate repair --accept-loss.'
       - alert: QuorateValuesUnreadable
         expr: >-
           (quorate_values_unreadable > 0) * on (instance) group_left (node) quorate_build_info
@@ -260,7 +260,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.node }} has {{ $value }} values of which no reachable replica has an intact copy'
-          do: 'Bring back the members that are down. If all are up, quorate backup names the lost keys, and quorate restore of an earlier backup replaces them.'
+          do: 'Bring back the members that are down. If all are up, quorate backup names the lost keys, and quorate restore with --bucket and --prefix replaces them.'
       - alert: QuorateValuesCorrupt
         expr: >-
           (increase(quorate_values_corrupt_total[1h]) > 0) * on (instance) group_left (node) quorate_build_info

@@ -74,7 +74,7 @@ function explain(damage: Damage, name: string): string {
   if (damage.state.catalog.has(UNKNOWN_MODES))
     sentences.push('Some buckets may have lost their settings, and will not be served until those are restored.')
   sentences.push(
-    `To go on with the intact records, copy the data directory, start once with --accept-loss ${damageId} and restore a backup.`,
+    `To go on with the intact records, copy the data directory, stop the applications, start once with --accept-loss ${damageId} and restore the buckets that "quorate cluster" names.`,
   )
   return sentences.join(' ')
 }

@@ -329,7 +329,7 @@ export class NodeLifecycle implements LifecycleState {
     const obstacle = await missingFiles.settle()
     if (obstacle !== null) {
       const advice =
-        'Put its files back before the next start, or start it with an empty directory and restore a backup'
+        'Put its files back before the next start, or keep the applications stopped while you start it with an empty directory and restore the buckets that had no other replica'
       this.fail(new QuorateError('storage-failed', `this node could not save its data: ${obstacle.cause}. ${advice}`))
     }
     missingFiles.stop()

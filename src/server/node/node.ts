@@ -16,6 +16,7 @@ import { TAIL_BYTES_MIN } from '../../core/bytes.ts'
 import { afterMicrotasks } from '../../dynamo/link/outbox.ts'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { UpgradeRequired } from '../../dynamo/coordinator/operations.ts'
+import { ALL_BUCKETS } from '../../core/findings.ts'
 import { QuorateError } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { CompactionStatus } from '../../support/schemas/compaction.ts'
@@ -54,7 +55,7 @@ import { cancelReplacement } from './membership/replacement-cancel.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
 import { changeBucket } from './newer-buckets.ts'
-import { lossStatus } from './status/losses.ts'
+import { lossReport } from './status/losses.ts'
 import { askAboutScript } from './status/member-poll.ts'
 import { NodeStatus } from './status/node-status.ts'
 import type { ScriptRequest } from '../../support/protocol/redis-messages.ts'
@@ -324,11 +325,12 @@ export class QuorateNode implements NodeApi {
   async acceptLoss(): Promise<AcceptedLosses> {
     const whyReadOnly = this.lifecycle.whyReadOnly()
     if (whyReadOnly !== null) throw new QuorateError('cluster', whyReadOnly)
-    const { losses, lossGossip } = this.lifecycle.requireComponents()
+    const components = this.lifecycle.requireComponents()
+    const { losses, lossGossip } = components
     const { open } = losses
     losses.settle(open)
     await lossGossip.spread()
-    const accepted = open.map(lossStatus)
+    const accepted = open.map((loss) => lossReport(components, loss, ALL_BUCKETS).status)
     if (accepted.length > 0) this.#options.logger.warn({ accepted }, 'the operator has accepted the loss of keys')
     return { accepted }
   }

@@ -27,7 +27,7 @@ import type { DataPlane } from './data-plane.ts'
 import type { NodeOptions } from './options.ts'
 import type { RepairReports } from './status/repair-reports.ts'
 import type { RepairSwitches } from './repair-switches.ts'
-import { lossFinding, lossStatus } from './status/losses.ts'
+import { lossReport } from './status/losses.ts'
 import { stallsOf } from './status/stalls.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -201,7 +201,8 @@ export class RepairScheduler {
     }
     lossGossip.tick()
     for (const loss of losses.open)
-      if (this.#logLimiter.isDue(loss.id)) options.logger.error({}, textOf(lossFinding(lossStatus(loss))))
+      if (this.#logLimiter.isDue(loss.id))
+        options.logger.error({}, textOf(lossReport(this.#deps, loss, ALL_BUCKETS).finding))
   }
 
   /** Starts the eviction task once the first bucket with eviction exists. */

@@ -87,7 +87,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     logger.error(
       { damaged: corrupted },
       isLossAccepted
-        ? 'stored data is corrupt and its loss is accepted; the files are quarantined. Restore a backup'
+        ? 'stored data is corrupt and its loss is accepted; the files are quarantined. "quorate cluster" says which buckets to restore'
         : 'stored data is corrupt; the files are quarantined and all partitions will be rebuilt from peers',
     )
     const kind = rereadLists.length > 0 ? 'unreadable' : 'final'

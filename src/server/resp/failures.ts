@@ -32,13 +32,13 @@ export class ValueLost extends ReplyError {
   constructor(key?: string) {
     const value = key === undefined ? 'the value' : `the value of ${JSON.stringify(key)}`
     super(
-      `ERR value-lost: ${value} is damaged on the disk of every replica; SET or DEL the key, or restore it from a backup`,
+      `ERR value-lost: ${value} is damaged on the disk of every replica; SET or DEL the key, or restore only it with "quorate restore FILE --bucket NAME --prefix KEY"`,
     )
   }
 }
 
 export const POSSIBLY_LOST: ReplyError = new ReplyError(
-  'ERR value-lost: a key is absent, but it may have been lost, because its partition had no intact replica after damage; restore a backup, and then run quorate repair --accept-loss',
+  'ERR value-lost: a key is absent, but it may have been lost, because its partition had no intact replica after damage; "quorate cluster" says which buckets to restore',
 )
 
 /** Nothing was written. */

@@ -43,6 +43,11 @@ const LossJson = Type.Object({
   foundAt: text('When the loss was found, in ISO 8601.'),
   partitions: count('The partitions that had no intact replica; 0 after `start --accept-loss`.'),
   replicationFactors: listOf(integer(), 'The `n` of the buckets to which those partitions belong.'),
+  buckets: optional(
+    texts(
+      'The configured buckets that may lack keys, as far as the token may see them. Buckets without settings are affected too if the default `n` is.',
+    ),
+  ),
 })
 
 export const AcceptedLossesJson = Type.Object({ accepted: listOf(LossJson, 'Empty if there was no loss to accept.') })

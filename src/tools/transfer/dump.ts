@@ -95,7 +95,7 @@ async function copy(request: Request, env: Environment): Promise<void> {
     await noteLosses(run, position)
     if (position.mayLackKeys)
       env.warn(
-        `the ${layout.command} ${MAY_LACK_KEYS}; restore an earlier backup, and then run quorate repair --accept-loss`,
+        `the ${layout.command} ${MAY_LACK_KEYS}; "quorate cluster" says which buckets to restore from an earlier backup`,
       )
     await layout.end(output, position)
     await output.finish((path) => protectEarlierFile(path, run, position))

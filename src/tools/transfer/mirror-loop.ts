@@ -72,7 +72,7 @@ const DOUBTS_MAX = 20_000
 export function refuseSourceWithLoss({ connection }: Side, bucket?: Bucket): void {
   if (bucket ? connection.losses.affect(bucket.settings) : connection.losses.hasDamage)
     throw new CommandError(
-      'the source may have lost keys, so the mirror stops: the target may have their only good copy. Back up the target, and restore that into the source; values that were rolled back need --overwrite, which also undoes later writes. Then run quorate repair --accept-loss on the source, and start the mirror again',
+      'the source may have lost keys, so the mirror stops: the target may have their only good copy. Back up the target, and restore from that only the buckets that "quorate cluster" names on the source; values that were rolled back need --overwrite, which also undoes later writes. Then run quorate repair --accept-loss on the source, and start the mirror again',
     )
 }
 

@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import type { NodeProcess } from '../../../scripts/harness/node-process.ts'
-import { type Ran, runCli } from '../../tools/cli/fake-node.ts'
+import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
+import { advisedRestoreFlags, Bystander } from './bystander.ts'
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 })
 const POLL = { timeout: 90_000, interval: 200 }
@@ -13,6 +14,7 @@ const BUCKETS = { single: { n: 1 }, 'single-atomic': { n: 1, conflict: 'atomic' 
 const PATHS = Object.keys(BUCKETS).flatMap((bucket) => Array.from({ length: 30 }, (_, i) => `/v1/kv/${bucket}/${i}`))
 
 let cluster: Cluster
+let bystander: Bystander
 
 const cli = (line: string): Promise<Ran> => runCli([...line.split(' '), '--url', cluster.node(0).url])
 
@@ -43,6 +45,7 @@ async function expectHealthy(members: readonly NodeProcess[]): Promise<void> {
     (await cluster.members(cluster.node(0)))?.warnings.filter((one) => !one.includes('(n=1)'))
   await expect.poll(warnings, POLL).toEqual([])
   for (const path of PATHS) expect((await cluster.call(cluster.node(0), 'GET', path)).body.toString()).toBe(path)
+  await bystander.expectUnharmed()
 }
 
 async function kill(node: NodeProcess): Promise<void> {
@@ -67,8 +70,12 @@ beforeAll(async () => {
   cluster = await Cluster.start({ nodes: 1, args: ['--partitions', '16'] })
   for (const [bucket, settings] of Object.entries(BUCKETS)) await cluster.configure(bucket, settings)
   for (const path of PATHS) await cluster.call(cluster.node(0), 'PUT', path, { body: Buffer.from(path) })
+  bystander = await Bystander.begin(() => cluster.node(0).url)
 })
-afterAll(() => cluster?.stop())
+afterAll(async () => {
+  await bystander?.stop()
+  await cluster?.stop()
+})
 
 test('a lone node stays where it is if its new machine dies in the cutover', async () => {
   await failReplacement(cluster.node(0), 'switching')
@@ -87,8 +94,8 @@ test('nodes join, and get another weight and zone', async () => {
 })
 
 test('a replacement whose new node dies while data moves is undone', async () => {
-  await failReplacement(cluster.node(2), 'gathering')
-  expect((await cli(`cluster cancel ${cluster.node(2).name}`)).stderr).toContain('"quorate cluster remove"')
+  const { name } = await failReplacement(cluster.node(2), 'gathering')
+  expect((await cli(`cluster cancel ${cluster.node(2).name}`)).stderr).toContain(`"quorate cluster remove ${name}"`)
   await succeed(`${await advised('cluster remove')} --wait`)
   await expectHealthy(cluster.nodes)
 })
@@ -112,17 +119,20 @@ test('a running member is replaced, and its replacement retired', async () => {
   await cluster.startNodes([newcomer])
   await expectHealthy([...staying, newcomer])
   newcomer.mayEnd()
+  const refused = await cli(`cluster remove ${newcomer.name}`)
+  expect(refused).toMatchObject({ status: 1, stderr: saying(`run "quorate cluster leave ${newcomer.name}"`) })
+  expect(refused.stderr).not.toContain('--force')
   await succeed(`cluster leave ${newcomer.name} --wait`)
   await expectHealthy(staying)
 })
 
 test('a member that is gone for good is given up, and the backup has its keys', async () => {
   const backup = join(cluster.folder, 'backup')
-  await succeed(`backup ${backup}`)
+  await bystander.deleteAfter(() => succeed(`backup ${backup}`))
   await kill(cluster.node(1))
   await succeedByForce(`cluster remove ${cluster.node(1).name}`)
   await expect.poll(async () => (await cli('cluster')).stderr, POLL).toContain('repair --accept-loss')
-  await succeed(`restore ${backup}`)
+  await succeed(['restore', backup, ...advisedRestoreFlags((await cli('cluster')).stderr)].join(' '))
   await succeed('repair --accept-loss')
   await expectHealthy([cluster.node(0)])
 })

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import type { NodeProcess } from '../../../scripts/harness/node-process.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
+import { advisedRestoreFlags, Bystander } from './bystander.ts'
 import { keyUrl, send } from './stored-values.ts'
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 })
@@ -16,6 +17,7 @@ const BUCKETS = { single: { n: 1 }, 'single-atomic': { n: 1, conflict: 'atomic' 
 const HEALTHY = { change: null, warnings: [saying('only one copy of each key (n=1)')] }
 
 let cluster: Cluster
+let bystander: Bystander
 let backup: string
 /** Each key that must survive, as `bucket/key=value`. */
 const expected: string[] = []
@@ -27,6 +29,8 @@ async function succeed(line: string, node?: NodeProcess): Promise<string> {
   expect(status, `${line}: ${stderr}`).toBe(0)
   return stdout
 }
+
+const backUp = (): Promise<void> => bystander.deleteAfter(() => succeed(`backup ${backup}`))
 
 /** Writes enough keys for every member to get some of each bucket. */
 async function write(prefix: string, buckets = Object.keys(BUCKETS)): Promise<void> {
@@ -51,6 +55,7 @@ async function expectRecovered(): Promise<void> {
   await cluster.quiet()
   for (const node of cluster.nodes) await expect.poll(() => cluster.members(node), POLL).toMatchObject(HEALTHY)
   expect(await stored()).toEqual(expected.toSorted())
+  await bystander.expectUnharmed()
 }
 
 /** Waits for the warning of a loss, and does what it says. */
@@ -59,7 +64,8 @@ async function restoreAndAccept(...files: string[]): Promise<void> {
   const advice = /restore .*backup.* quorate repair --accept-loss/i
   await expect.poll(async () => (await cli('cluster')).stderr, POLL).toMatch(advice)
   expect((await stored()).length).toBeLessThan(expected.length)
-  for (const file of files) await succeed(`restore ${file}`)
+  const flags = advisedRestoreFlags((await cli('cluster')).stderr)
+  for (const file of files) await succeed(['restore', file, ...flags].join(' '))
   await succeed('repair --accept-loss')
 }
 
@@ -89,9 +95,13 @@ beforeAll(async () => {
   await cluster.whole()
   for (const [bucket, settings] of Object.entries(BUCKETS)) await cluster.configure(bucket, settings)
   for (const prefix of ['first', 'victim', 'last']) await write(prefix)
-  await succeed(`backup ${backup}`)
+  bystander = await Bystander.begin(() => cluster.node(0).url)
+  await backUp()
 })
-afterAll(() => cluster?.stop())
+afterAll(async () => {
+  await bystander?.stop()
+  await cluster?.stop()
+})
 
 test('a member with damaged files keeps its intact records, and the backup has the others', async () => {
   const node = cluster.node(1)
@@ -107,7 +117,7 @@ test('a member with damaged files keeps its intact records, and the backup has t
 })
 
 test('a lost disk is rebuilt from the other replicas and the backup', async () => {
-  await succeed(`backup ${backup}`)
+  await backUp()
   await write('replicated', ['triple'])
   await cluster.node(1).restart({ isWiped: true })
   await restoreAndAccept(backup)
@@ -142,7 +152,7 @@ test('a true directory that is refused because its copy has run is pardoned, and
 })
 
 test('the survivor of a lost majority and the backup make a whole cluster again', async () => {
-  await succeed(`backup ${backup}`)
+  await backUp()
   await write('on-the-survivor', ['triple'])
   await Promise.all([1, 2].map((index) => cluster.node(index).kill()))
   cluster.nodes = [cluster.node(0)]

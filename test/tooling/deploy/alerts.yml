@@ -251,7 +251,7 @@ tests:
           - exp_labels: { severity: page, instance: b, node: host-2 }
             exp_annotations:
               summary: host-2 has 3 values of which no reachable replica has an intact copy
-              do: Bring back the members that are down. If all are up, quorate backup names the lost keys, and quorate restore of an earlier backup replaces them.
+              do: Bring back the members that are down. If all are up, quorate backup names the lost keys, and quorate restore with --bucket and --prefix replaces them.
       - alertname: QuorateValuesCorrupt
         eval_time: 65m
         exp_alerts:
@@ -347,7 +347,7 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: Keys may be lost, because some partitions had no intact replica
-              do: Run quorate cluster to see the member. Restore a backup, and then run quorate repair --accept-loss.
+              do: Run quorate cluster to see the affected buckets. Restore only those, and then run quorate repair --accept-loss.
       - { alertname: QuorateDataLost, eval_time: 25m, exp_alerts: [] }
 
   - name: replicas share a host briefly during a conversion, and later for good

@@ -8,12 +8,14 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
 import { IS_RELEASE } from '../../suites.ts'
+import { advisedRestoreFlags, Bystander } from '../../system/integration/bystander.ts'
 import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
 
 vi.setConfig({ testTimeout: 3 * WITHIN_MS })
 const soon = { timeout: WITHIN_MS, interval: 100 }
 const MAIN = resolve(import.meta.dirname, '../../../src/main.ts')
 const small = smallFileSystem('8m')
+const STOPS_APPLICATIONS = /stop the applications.*empty directory.*before you start the applications/i
 const VALUE = 'v'.repeat(200)
 const BUCKETS = {
   single: { n: 1, r: 1, w: 1, conflict: 'lww' },
@@ -87,21 +89,26 @@ test('a lone node writes deleted files again, also if it is stopped at once', as
 test('a busy lone node whose directory is deleted serves a backup, which restores all keys', async () => {
   const data = join(scratchDirectory(), 'data')
   const node = new StartedNode({ data })
-  const url = await node.ready()
+  let url = await node.ready()
   await fill(url, data)
+  await using application = await Bystander.begin(() => url)
+  await application.expectUnharmed()
   const writing = writeUntilRefused(url)
   rmSync(data, { recursive: true, maxRetries: 5 })
   await writing
   await expectReadOnly(url, 'quorate backup rescue.backup --r 1')
   expect(await statusOf(`${url}/v1/repair/accept-loss`, 'POST', '{}')).toBe(503)
+  if (STOPS_APPLICATIONS.test(await warningsOf(url))) await application.stop()
   await quorate(url, 'backup', `${data}.backup`, '--r', '1')
   expect(await node.terminate()).toBe(1)
   expect(node.stderr.trimEnd().split('\n').at(-1)).toContain('could not save its data')
   expect(existsSync(data)).toBe(false)
 
-  const again = await new StartedNode({ data }).ready()
-  await quorate(again, 'restore', `${data}.backup`)
-  await expectHealthy(again)
+  url = await new StartedNode({ data }).ready()
+  await quorate(url, 'restore', `${data}.backup`)
+  application.start()
+  await expectHealthy(url)
+  await application.expectUnharmed()
 })
 
 if (IS_RELEASE)
@@ -115,6 +122,8 @@ if (IS_RELEASE)
     await quorate(url, 'cluster', '--wait')
     await fill(url, join(folder, 'c'))
     await statusOf(`${url}/v1/buckets/counts`, 'PUT', '{"conflict":"counter"}')
+    await using application = await Bystander.begin(() => url)
+    await application.expectUnharmed()
     rmSync(join(folder, 'c'), { recursive: true, maxRetries: 5 })
     await expectReadOnly(affected, '--join')
 
@@ -125,10 +134,12 @@ if (IS_RELEASE)
     await quorate(url, 'backup', join(folder, 'rescue.backup'), '--r', '1')
     await node.terminate()
     const again = await start('c').ready()
-    await quorate(url, 'cluster', '--wait')
-    await quorate(url, 'restore', join(folder, 'rescue.backup'))
+    const { stderr } = await quorate(url, 'cluster', '--wait')
+    expect(advisedRestoreFlags(stderr)).toEqual(['--bucket', 'single'])
+    await quorate(url, 'restore', join(folder, 'rescue.backup'), '--bucket', 'single')
     await quorate(url, 'repair', '--accept-loss')
     await expectHealthy(again)
+    await application.expectUnharmed()
   })
 
 test.runIf(small.mounted)(

@@ -70,7 +70,7 @@ function ReadingView({ reading: { bytes, values, atMs } }: { reading: Reading })
       {unreadable > 0 && (
         <Notice tone="bad">
           No reachable member has an intact copy of {counted(unreadable, 'value')}. Bring back the members that are
-          down, or restore a backup.
+          down, or restore only the keys that <code>quorate backup</code> names as lost.
         </Notice>
       )}
     </>

@@ -47,7 +47,7 @@ export function markUnknownModes(state: StorageState, table: BucketTable, hadPee
 }
 
 const ADVICE =
-  '"quorate restore FILE", or supply the settings with "quorate bucket NAME conflict=MODE" (siblings, if the bucket was never configured)'
+  '"quorate restore FILE --bucket NAME", or supply the settings with "quorate bucket NAME conflict=MODE" (siblings, if the bucket was never configured)'
 
 export function adviceOnUnknownMode(bucket: string): string {
   return `the mode of the bucket ${JSON.stringify(bucket)} is unknown, because damage has destroyed the bucket settings; run ${ADVICE}`

@@ -269,7 +269,8 @@ export function hidesKeys({ cause, partitions }: Loss): boolean {
   return cause === 'damage' && partitions.length > 0
 }
 
-function concerns({ cause, newerBuckets }: Loss, bucket: string, settings: BucketSettings): boolean {
+/** Whether the loss is reported for the bucket, if it has one of the partitions. `bucket` is the stored name. */
+export function concerns({ cause, newerBuckets }: Loss, bucket: string, settings: BucketSettings): boolean {
   return reportsLoss(settings, cause) && !newerBuckets.includes(bucket)
 }
 

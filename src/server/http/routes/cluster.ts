@@ -136,7 +136,7 @@ export function clusterRoutes(
     operationId: 'acceptLoss',
     summary: 'Accepts that keys are lost',
     description:
-      'Applies to the whole cluster, and to all `losses` of `GET /v1/cluster`. Their warnings end, and keys that are not found get 404 again. Restore a backup first.',
+      'Applies to the whole cluster, and to all `losses` of `GET /v1/cluster`. Their warnings end, and keys that are not found get 404 again. Restore the affected buckets first.',
     answer: jsonDoc('The losses that this request has accepted.', AcceptedLossesJson),
     problems: ['unsupported-media-type', 'unsupported-encoding', 'bad-body'],
     handler: () => node.acceptLoss(),

@@ -137,7 +137,7 @@ function problemOf(failure: PrefixFailure, bucket: string): Problem {
       return {
         code: 'value-lost',
         detail:
-          'some keys of the bucket may be in damaged files, from which they could return after the delete; recover those or restore a backup, run quorate repair --accept-loss, and delete again',
+          'some keys of the bucket may be in damaged files, from which they could return after the delete; recover those or restore the buckets that "quorate cluster" names, run quorate repair --accept-loss, and delete again',
         fields: { outcome: 'not-applied' },
       }
     case 'not-deleted': {

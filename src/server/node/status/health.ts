@@ -9,7 +9,7 @@ import type { ClusterState } from '../api.ts'
 import type { Components } from '../components.ts'
 import { changeFindings } from './change-findings.ts'
 import { historyFindings } from './history-limits.ts'
-import { lossFinding } from './losses.ts'
+import { lossReport } from './losses.ts'
 import { memberFindings } from './member-findings.ts'
 import { singleCopyFindings } from './single-copies.ts'
 import { isConnecting } from './waits.ts'
@@ -20,9 +20,10 @@ export function healthOf(
   state: ClusterState,
   stalls: readonly Finding[],
   mayName: MayName,
-): Pick<ClusterStatus, 'findings' | 'warnings'> {
+): Pick<ClusterStatus, 'findings' | 'warnings' | 'losses'> {
   const { buckets, experiments } = components
   const { self, ring } = components.clusterView()
+  const losses = components.losses.open.map((loss) => lossReport(components, loss, mayName))
   const findings = worstFirst([
     ...memberFindings(state, {
       self,
@@ -31,7 +32,7 @@ export function healthOf(
       isConnecting: (name) => isConnecting(components, name),
     }),
     ...changeFindings(state),
-    ...(state.losses ?? []).map(lossFinding),
+    ...losses.map(({ finding }) => finding),
     ...buckets.unknownModes.findings(mayName),
     ...components.sharedHosts().findings,
     ...singleCopyFindings(state.members, buckets.configured, mayName),
@@ -40,5 +41,6 @@ export function healthOf(
     ...components.doubtfulSettings,
     ...stalls,
   ])
-  return { findings, warnings: warningsOf(findings) }
+  const named = losses.length > 0 && { losses: losses.map(({ status }) => status) }
+  return { ...named, findings, warnings: warningsOf(findings) }
 }

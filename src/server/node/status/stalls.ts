@@ -32,8 +32,10 @@ export function unwritableOf(member: string, { cause }: WriteObstacle): string {
 function fileFindingsOf(member: string, { obstacle, recent, isRewriting }: MissingFiles): Finding[] {
   const keepRunning = 'Keep it running, because its memory may have the last copy.'
   if (obstacle !== null) {
-    const first = obstacle.remedy === null ? 'Run' : `${obstacle.remedy}, and the node continues. Otherwise run`
-    const rescue = `"quorate backup rescue.backup --r 1", restart the node with an empty directory (and --join, if it has peers), and restore that backup if keys had no other replica.`
+    const first = obstacle.remedy === null ? 'Stop' : `${obstacle.remedy}, and the node continues. Otherwise stop`
+    const rescue =
+      'the applications, run "quorate backup rescue.backup --r 1", and restart the node with an empty directory (and --join, if it has peers). ' +
+      'Restore that backup before you start the applications again: the buckets that "quorate cluster --wait" then reports as lost, or all if no member has kept its directory.'
     return [
       finding('disk-unwritable', `${unwritableOf(member, obstacle)}.`, `${keepRunning} ${first} ${rescue}`, [member]),
     ]

@@ -91,7 +91,7 @@ function checkScrub({ unreadable, damagedFiles }: ScrubResult): void {
   if (damagedFiles === 0) return
   throw new CommandError(
     unreadable > 0
-      ? `no reachable replica has an intact copy of ${counted(unreadable, 'value')}; bring back the members that are down, or restore a backup`
+      ? `no reachable replica has an intact copy of ${counted(unreadable, 'value')}; bring back the members that are down, or restore only the keys that "quorate backup" names as lost`
       : `${counted(damagedFiles, 'damaged value file')} could not be rewritten yet; check that the node has disk space, and repair again`,
   )
 }

@@ -46,7 +46,7 @@ export async function report(run: Run, position: Position): Promise<void> {
     )
   if (lost !== undefined)
     throw new CommandError(
-      `the ${command} lacks ${counted(lost, 'key')} with a lost or unreadable value, and holds all others; write or delete such a key, or restore it from an earlier backup`,
+      `the ${command} lacks ${counted(lost, 'key')} with a lost or unreadable value, and holds all others; write or delete such a key, or restore only it from an earlier backup, with --bucket and --prefix`,
     )
 }
 
