@@ -1,8 +1,9 @@
 // An application with a bucket of its own, which no failure in a test reaches. It keeps writing while the test follows
 // some advice, and then checks that the advice has neither lost its writes nor brought back its deleted keys.
 
+import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { expect } from 'vitest'
+import { until } from '../../../scripts/harness/waiting.ts'
 import { configure, keyUrl, send } from './stored-values.ts'
 
 const BUCKET = 'bystander'
@@ -54,9 +55,9 @@ export class Bystander {
 
   async expectUnharmed(): Promise<void> {
     const before = this.#acknowledged.length
-    await expect.poll(() => this.#acknowledged.length, { timeout: 60_000 }).toBeGreaterThan(before)
-    for (const key of [...this.#acknowledged]) expect(await send('GET', this.#urlOf(key))).toBe(key)
-    for (const key of this.#deleted) expect((await fetch(this.#urlOf(key), { method: 'HEAD' })).status, key).toBe(404)
+    await until('the application has written again', () => this.#acknowledged.length > before, 60_000)
+    for (const key of [...this.#acknowledged]) assert.equal(await send('GET', this.#urlOf(key)), key)
+    for (const key of this.#deleted) assert.equal((await fetch(this.#urlOf(key), { method: 'HEAD' })).status, 404, key)
   }
 
   async #keepWriting(): Promise<void> {
@@ -78,6 +79,6 @@ export class Bystander {
 /** The flags of the restore that a message advises. Fails if it advises none. */
 export function advisedRestoreFlags(message: string): string[] {
   const flags = /"quorate restore FILE([^"]*)"/.exec(message)?.[1]
-  expect(flags, message).toBeDefined()
-  return (flags ?? '').split(' ').filter((word) => word !== '')
+  assert(flags !== undefined, message)
+  return flags.split(' ').filter((word) => word !== '')
 }

@@ -61,7 +61,7 @@ test('a sole member names its damage, starts with --accept-loss, and warns', WIT
   expect(refusal).toMatch(/(status|code|with) 1\b[^]*log-00000001: batches/)
   await cluster.restart(0, { args: [`--accept-loss=unknown,${/--accept-loss (\w+)/.exec(refusal)?.[1]}`] })
   expect(await valuesAt(url)).toEqual(['old', 404, 'text'])
-  expect((await cli('cluster')).stderr).toMatch(/repair --accept-loss[^]*--overwrite/)
+  expect((await cli('cluster')).stderr).toMatch(/--overwrite[^]*repair --accept-loss/)
 })
 
 test('a new mirror and a running one exit, and leave the standby whole', WITHIN, async () => {

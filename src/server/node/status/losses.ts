@@ -100,7 +100,8 @@ function adviceOn({ cause }: LossStatus, { visible, hasHidden, hasUnconfigured, 
   if (visible.length === 0 && !hasHidden && !hasUnconfigured)
     return `If the affected buckets were cleared or deleted, run ${ACCEPT}`
   // Accepting ends the warning for all buckets, so a restore of only the visible ones must not come before it.
-  if (hasHidden && !isAll) return 'Run "quorate cluster" with an admin token, to see which buckets to restore.'
+  if (hasHidden && !isAll)
+    return `Run "quorate cluster" with an admin token, and restore the buckets that it names. Then run ${ACCEPT}`
   const flags = isAll ? [] : visible.slice(0, BUCKETS_NAMED_MAX).map((name) => ` --bucket ${shellWord(name)}`)
   const isComplete = isAll || (!hasUnconfigured && flags.length === visible.length)
   const command = `"quorate restore FILE${flags.join('') || (isAll ? '' : ' --bucket NAME')}"`
