@@ -331,10 +331,10 @@ export class Cluster {
     return (await this.json<{ readonly preferenceList: readonly string[] }>(node, path)).preferenceList
   }
 
-  /** Cuts the peer links between these pairs of nodes. Only running nodes receive the setting. */
+  /** Cuts the peer links between these pairs of nodes. Only running nodes receive the setting. It does not wait until they notice. */
   async cut(pairs: readonly (readonly [string, string])[]): Promise<void> {
-    for (const node of this.nodes)
-      if (node.running) await this.call(node, 'PUT', '/v1/dev/links', jsonBody({ cut: pairs }))
+    const change = jsonBody({ cut: pairs }, { 'quorate-forwarded': '?1' })
+    for (const node of this.nodes) if (node.running) await this.call(node, 'PUT', '/v1/dev/links', change)
   }
 
   /** Waits until no node reports another as unreachable. */

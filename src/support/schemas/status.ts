@@ -416,6 +416,7 @@ export const LinksJson = Type.Object({
 export const DevRepairJson = Type.Object({
   handoff: flag('False while hinted handoff is paused on the answering node.'),
   antiEntropy: flag('False while anti-entropy is paused on the answering node.'),
+  syncing: optional(flag('Whether a round of anti-entropy is in progress on the answering node.')),
   members: rows({ name: text(), handoff: flag(), antiEntropy: flag() }),
   unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
 })

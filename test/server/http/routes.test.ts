@@ -286,8 +286,8 @@ test('dev links are set in dev, and absent elsewhere', async () => {
   await outside.close()
 })
 
-test('the receiving node forwards dev links to every member', async () => {
-  const [, ...others] = await useCluster()
+test('the receiving node forwards dev links to every member, and answers once they are in effect', async () => {
+  const [, ...others] = await useCluster({ timings: { ...DEFAULT_TIMINGS, heartbeatMs: 20, failureTimeoutMs: 2000 } })
   const servers = await Promise.all(
     [...others, await startNode({ dev: false })].map((other) =>
       createHttpServer({ node: other, host: '127.0.0.1', port: 0, logger: null }),
@@ -317,6 +317,10 @@ test('the receiving node forwards dev links to every member', async () => {
   const cut = [['node-1', 'node-2']]
   const set = await ask('PUT', '/v1/dev/links', { cut, delayMs: 5 })
   expect(set.body).toEqual({ cut, delayMs: 5, dropRate: 0, unreached: [] })
+  expect(others[0].status.peers()).toContainEqual({ name: 'node-2', reachable: false })
+  await ask('PUT', '/v1/dev/links', {})
+  expect(others[0].status.peers()).toContainEqual({ name: 'node-2', reachable: true })
+  await ask('PUT', '/v1/dev/links', { cut, delayMs: 5 })
   expect(await links()).toMatchObject([[], ['node-2'], ['node-1']].map((own) => ({ cut: own, delayMs: 5 })))
   // One member has no valid address, and the other never responds.
   advertise('', `http://127.0.0.1:${(never.address() as AddressInfo).port}`)
@@ -346,9 +350,14 @@ test('dev repair pauses either repair on every member, and is absent outside dev
   expect((await ask('PUT', '/v1/dev/repair', {}, { 'quorate-forwarded': 'x' })).body['code']).toBe('bad-header')
   expect((await ask('GET', '/v1/dev/repair')).body).toEqual({
     ...paused,
+    syncing: expect.any(Boolean) as boolean,
     members: ['node-0', 'node-1'].map((name) => ({ name, ...paused })),
     unreached: ['node-2'],
   })
+  const status = nodes[1].status.repair()
+  const repair = vi.spyOn(nodes[1].status, 'repair').mockReturnValueOnce({ ...status, running: true })
+  await ask('PUT', '/v1/dev/repair', { antiEntropy: false })
+  expect(repair.mock.results.at(-1)?.value).toMatchObject({ running: false })
   await ask('PUT', '/v1/dev/repair', {})
   expect(nodes[1].devRepair?.get()).toEqual({ handoff: true, antiEntropy: true })
   expect((await fetch(`${servers[1].address}/v1/dev/repair`)).status).toBe(404)

@@ -1,6 +1,7 @@
 // Passes a request of a dev route on to all other members. It goes to their client ports, so it also crosses a link that
 // has been cut. A forwarded request is never forwarded again.
 
+import { setTimeout as delay } from 'node:timers/promises'
 import type { FastifyRequest } from 'fastify'
 import { type Static, type TObject, type TSchema, Type } from 'typebox'
 import { Check } from 'typebox/value'
@@ -13,10 +14,23 @@ import { readFlag } from '../requests/request-headers.ts'
 /** A request with this header set to `?1` applies only to the node that receives it. */
 const FORWARDED = 'quorate-forwarded'
 const FORWARD_WITHIN_MS = 1000
+/** How long a change waits for a member that is reachable. */
+const CHANGE_WITHIN_MS = 5000
+export const EFFECT_WITHIN_MS = 15_000
+const POLL_MS = 50
 
 export const FORWARDING_HEADERS: TObject = Type.Object({
   [FORWARDED]: flagParameter('`true` limits the request to this node.'),
 })
+
+export interface Change<Schema extends TSchema> {
+  readonly body: object
+  readonly applyHere: () => void
+  /** The form of a member's state. */
+  readonly schema: Schema
+  /** Judges by this node's own state, and by these states of the other members. */
+  readonly isInEffect: (others: readonly Static<Schema>[]) => boolean
+}
 
 export class DevForwarding {
   readonly #node: NodeApi
@@ -38,13 +52,24 @@ export class DevForwarding {
     return answers.map(({ name, answer }) => ({ name, body: bodyOf(answer, schema) }))
   }
 
-  /** Applies a change here and then on the other members. Resolves with the members that did not confirm it. */
-  async put(request: FastifyRequest, change: object, applyHere: () => void): Promise<string[]> {
+  /**
+   * Applies a change here and then on the other members, and waits until it is in effect on those that have confirmed
+   * it. Resolves with the other members.
+   */
+  async put<Schema extends TSchema>(request: FastifyRequest, change: Change<Schema>): Promise<string[]> {
     // A bad header must be refused before anything has changed.
     const recipients = this.#recipientsOf(request)
-    applyHere()
-    const answers = await this.#ask(recipients, request, JSON.stringify(change))
-    return answers.filter(({ answer }) => answer?.status !== 200).map(({ name }) => name)
+    change.applyHere()
+    const answers = await this.#ask(recipients, request, JSON.stringify(change.body))
+    const unreached = answers.filter(({ answer }) => answer?.status !== 200).map(({ name }) => name)
+    const confirmed = recipients.filter(({ name }) => !unreached.includes(name))
+    const giveUpAt = performance.now() + EFFECT_WITHIN_MS
+    while (confirmed.length > 0 && performance.now() < giveUpAt) {
+      const states = await this.#ask(confirmed, request, undefined)
+      if (change.isInEffect(states.flatMap(({ answer }) => bodyOf(answer, change.schema) ?? []))) break
+      await delay(POLL_MS)
+    }
+    return unreached
   }
 
   #recipientsOf(request: FastifyRequest): readonly MemberStatus[] {
@@ -62,10 +87,14 @@ export class DevForwarding {
       path: this.#path,
       headers: { 'content-type': 'application/json', [FORWARDED]: '?1', authorization: request.headers.authorization },
       body,
-      withinMs: FORWARD_WITHIN_MS,
     } as const
+    const peers = this.#node.status.peers()
+    const isReachable = (name: string): boolean => peers.some((peer) => peer.name === name && peer.reachable)
     return Promise.all(
-      recipients.map(async (member) => ({ name: member.name, answer: await this.#ports.ask(member, forwarded) })),
+      recipients.map(async (member) => {
+        const withinMs = request.method === 'PUT' && isReachable(member.name) ? CHANGE_WITHIN_MS : FORWARD_WITHIN_MS
+        return { name: member.name, answer: await this.#ports.ask(member, { ...forwarded, withinMs }) }
+      }),
     )
   }
 }

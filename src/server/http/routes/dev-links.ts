@@ -9,7 +9,7 @@ import type { MemberPorts } from './member-ports.ts'
 import { Refusal } from '../errors/problems.ts'
 import { DevLinksJson, LinksSetJson } from '../openapi/schemas.ts'
 import { quoted } from '../errors/wording.ts'
-import { DevForwarding, FORWARDING_HEADERS } from './dev-forwarding.ts'
+import { DevForwarding, EFFECT_WITHIN_MS, FORWARDING_HEADERS } from './dev-forwarding.ts'
 
 const PATH = '/v1/dev/links'
 
@@ -54,8 +54,7 @@ export function devLinksRoutes(
     permission: 'admin',
     operationId: 'setLinks',
     summary: 'Cuts or slows peer links, for experiments',
-    description:
-      'Applies to the whole cluster. The receiving node forwards the request, with its token, to all other members and waits up to a second. `unreached` lists the members that did not confirm, because they are unreachable or not in dev mode; they keep their previous state. A link is cut as soon as either end applies the change. A pair that names a non-member, or one member twice, is refused, and nothing changes on any node.',
+    description: `Applies to the whole cluster. The receiving node forwards the request, with its token, to all other members. It answers once they have noticed which links are cut and healed, and waits up to ${EFFECT_WITHIN_MS / 1000} s for that. \`unreached\` lists the members that did not confirm, because they are unreachable or not in dev mode; they keep their previous state. A link is cut as soon as either end applies the change. A pair that names a non-member, or one member twice, is refused, and nothing changes on any node.`,
     headers: FORWARDING_HEADERS,
     body: DevLinksJson,
     answer: jsonDoc('The state of the links.', LinksSetJson),
@@ -63,12 +62,29 @@ export function devLinksRoutes(
       const { cut = [], delayMs = 0, dropRate = 0 } = request.body
       const links = { cut, delayMs, dropRate }
       checkPairs(links, node)
-      const unreached = await forwarding.put(request, links, () => {
-        setLinks(links)
-        current = links
+      // A link that drops frames may never come up.
+      const changed = dropRate > 0 ? cut : [...current.cut, ...cut]
+      const unreached = await forwarding.put(request, {
+        body: links,
+        applyHere: () => {
+          setLinks(links)
+          current = links
+        },
+        schema: LinksJson,
+        isInEffect: (others) => areNoticed(changed, [ownLinks(), ...others.flatMap(({ members }) => members)]),
       })
       return { ...links, unreached }
     },
+  })
+}
+
+/** Whether each of these links is down exactly if it is cut. A link counts only if both its ends are among the members. */
+function areNoticed(pairs: DevLinks['cut'], members: readonly MemberLinks[]): boolean {
+  return pairs.every((pair) => {
+    const [a, b] = members.filter(({ name }) => pair.includes(name))
+    if (a === undefined || b === undefined) return true
+    const isCut = a.cut.includes(b.name) || b.cut.includes(a.name)
+    return a.unreachable.includes(b.name) === isCut && b.unreachable.includes(a.name) === isCut
   })
 }
 

@@ -49,7 +49,7 @@ export function devRepairRoutes(
         if (body === null) unreached.push(name)
         else members.push({ name, handoff: body.handoff, antiEntropy: body.antiEntropy })
       }
-      return { ...own, members, unreached }
+      return { ...own, syncing: node.status.repair().running, members, unreached }
     },
   })
   route<{ Body: Partial<DevRepair> }>('PUT', PATH, {
@@ -57,14 +57,19 @@ export function devRepairRoutes(
     operationId: 'setRepairSwitches',
     summary: 'Pauses or resumes hinted handoff and anti-entropy, for experiments',
     description:
-      'Applies to the whole cluster, like a change of the links. A member in dev mode that restarts learns the switches from the others. A repair that resumes starts at once. Read repair is never paused, and neither are `POST /v1/repair` and the syncs that a rebuild, a change of members or the memory buckets of a crashed node need.',
+      'Applies to the whole cluster, like a change of the links. A pause is answered once the syncs in progress have ended. A member in dev mode that restarts learns the switches from the others. A repair that resumes starts at once. Read repair is never paused, and neither are `POST /v1/repair` and the syncs that a rebuild, a change of members or the memory buckets of a crashed node need.',
     headers: FORWARDING_HEADERS,
     body: SwitchesJson,
     answer: jsonDoc('The state of the switches.', SwitchesSetJson),
     handler: async (request) => {
       const { handoff = true, antiEntropy = true } = request.body
       const wanted = { handoff, antiEntropy }
-      const unreached = await forwarding.put(request, wanted, () => switches.set(wanted))
+      const unreached = await forwarding.put(request, {
+        body: wanted,
+        applyHere: () => switches.set(wanted),
+        schema: DevRepairJson,
+        isInEffect: (others) => antiEntropy || !(node.status.repair().running || others.some(({ syncing }) => syncing)),
+      })
       return { ...wanted, unreached }
     },
   })
