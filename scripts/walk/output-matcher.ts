@@ -16,10 +16,17 @@ export function withoutHistory(line: string): string {
 
 export class OutputMatcher {
   /** For each id of the page, the id of this run. */
-  readonly #ids = new Map<string, string>()
+  #ids = new Map<string, string>()
 
-  /** Describes the first difference, or returns null. */
+  /** Describes the first difference, or returns null. Only an output without one pairs its ids. */
   difference(expected: readonly string[], actual: readonly string[]): string | null {
+    const before = new Map(this.#ids)
+    const difference = this.#compare(expected, actual)
+    if (difference !== null) this.#ids = before
+    return difference
+  }
+
+  #compare(expected: readonly string[], actual: readonly string[]): string | null {
     let at = 0
     for (const [index, wanted] of expected.entries()) {
       if (wanted === ELLIPSIS) continue

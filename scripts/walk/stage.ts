@@ -1,6 +1,7 @@
-// A reader's two terminals, in a temporary directory: one for the cluster, and one for a page's commands. So that runs
-// can share a machine and a checkout, the page's ports are moved to free ones, and `npm` is a script that starts this
-// checkout's command. Nothing else in a command changes. Invariant: `clear` leaves no process and no file behind.
+// A reader's terminals, in a temporary directory: one for the cluster, one for a page's commands, and one for further
+// nodes. So that runs can share a machine and a checkout, the page's ports are moved to free ones, and `npm` is a script
+// that starts this checkout's command. Nothing else in a command changes.
+// Invariant: `clear` leaves no process and no file behind.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,8 +15,6 @@ import { type Shell, Terminal } from './terminal.ts'
 const NODES = 6
 const PORTS_PER_NODE = 10
 const PAGE_BASE_PORT = 7480
-/** How long the tutorial's waits last. A busy test machine needs more time than a reader's. */
-const WAIT_SECONDS = '150'
 const PORT = /(?<=127\.0\.0\.1:|-port )\d+/g
 
 export class Stage {
@@ -23,6 +22,8 @@ export class Stage {
   readonly #basePort: number
   readonly #first: Terminal
   readonly #second: Terminal
+  readonly #third: Terminal
+  #hasCluster = false
 
   private constructor(shell: Shell, basePort: number) {
     this.#basePort = basePort
@@ -31,10 +32,11 @@ export class Stage {
       ...withoutSettings(),
       PATH: `${this.#folder}:${process.env['PATH']}`,
       QUORATE_URL: this.url,
-      WAIT_SECONDS,
+      TMPDIR: this.#folder,
     }
     this.#first = new Terminal(shell, this.#folder, env)
     this.#second = new Terminal(shell, this.#folder, env)
+    this.#third = new Terminal(shell, this.#folder, env)
   }
 
   static async open(shell: Shell): Promise<Stage> {
@@ -46,8 +48,15 @@ export class Stage {
     return `http://${HOST}:${this.#basePort}`
   }
 
-  async startCluster(): Promise<void> {
-    await this.#first.type('npm start &', 'Ctrl-C stops the cluster.')
+  /** Stops the cluster that runs, as its reader would with Ctrl-C, and starts this one. */
+  async startCluster(command: string): Promise<void> {
+    if (this.#hasCluster) await this.#first.run('kill $cluster; wait $cluster')
+    this.#hasCluster = true
+    await this.#first.type(`${command} & cluster=$!`, 'Ctrl-C stops the cluster.')
+  }
+
+  async startNode(command: string): Promise<void> {
+    await this.#third.type(`${movePorts(command, PAGE_BASE_PORT, this.#basePort)} &`, ' pid=')
   }
 
   /** Runs a command, and returns its output with the page's ports. */
@@ -57,16 +66,18 @@ export class Stage {
   }
 
   async clear(): Promise<void> {
-    await Promise.all([this.#first.close(), this.#second.close()])
+    await Promise.all([this.#first.close(), this.#second.close(), this.#third.close()])
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 })
   }
 }
 
 function npmScript(basePort: number): string {
   const quorate = `exec '${process.execPath}' --disable-warning=ExperimentalWarning '${MAIN}'`
+  const dev = `${quorate} dev --base-port ${basePort} --ready-within 150`
   return `#!/bin/sh
 case "$*" in
-  start) ${quorate} dev --base-port ${basePort} --ready-within 150 ;;
+  start) ${dev} ;;
+  'start -- '*) shift 2; ${dev} "$@" ;;
   'run -s quorate -- '*) shift 4; ${quorate} "$@" ;;
   *) echo "the walk cannot run: npm $*"; exit 1 ;;
 esac

@@ -3,7 +3,8 @@
 // - A `bash` block is pasted whole. Its output is the `text` block that follows it directly, or else nothing.
 // - In a `console` block, `$ ` begins a command, and the following lines are its output.
 //
-// Other blocks, including those marked `sh`, are not run.
+// A block is repeated until it prints its output if the paragraph before it tells the reader to "repeat" it. A block
+// marked `sh` is run only if it starts a cluster or a node, in a terminal of its own.
 
 export interface Step {
   /** One or more lines for the shell. */
@@ -11,9 +12,12 @@ export interface Step {
   readonly expected: readonly string[]
   /** The line number of the command, starting at 1. */
   readonly line: number
+  readonly isRepeated?: true
+  /** Set for a command that keeps running in a terminal of its own. */
+  readonly starts?: 'cluster' | 'node'
 }
 
-const BLOCK = /^```(bash|console)\n([^]*?)\n```$(?:\n+```text\n([^]*?)\n```$)?/gm
+const BLOCK = /^```(bash|console|sh)\n([^]*?)\n```$(?:\n+```text\n([^]*?)\n```$)?/gm
 const PROMPTED = /^\$ ((?:.*\\\n)*.*)((?:\n(?!\$ ).*)*)/gm
 
 /** A line of output that stands for any number of lines. */
@@ -23,8 +27,19 @@ export function stepsOf(markdown: string): readonly Step[] {
   return [...markdown.matchAll(BLOCK)].flatMap((block) => {
     const [, language, body = '', output = ''] = block
     const line = linesBefore(block) + 2
-    return language === 'bash' ? [{ command: body, expected: linesOf(output), line }] : promptedSteps(body, line)
+    if (language === 'sh') return startingSteps(body, line)
+    if (language === 'console') return promptedSteps(body, line)
+    const introduction = markdown.slice(0, block.index).trimEnd().split('\n\n').at(-1) ?? ''
+    return [
+      { command: body, expected: linesOf(output), line, ...(/\brepeat\b/i.test(introduction) && { isRepeated: true }) },
+    ]
   })
+}
+
+function startingSteps(body: string, line: number): Step[] {
+  const cluster = /^npm ci && (npm start\b.*)$/.exec(body)?.[1]
+  if (cluster !== undefined) return [{ command: cluster, expected: [], line, starts: 'cluster' }]
+  return body.includes('quorate -- start ') ? [{ command: body, expected: [], line, starts: 'node' }] : []
 }
 
 function promptedSteps(body: string, line: number): Step[] {

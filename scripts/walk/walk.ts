@@ -1,10 +1,15 @@
 // Pastes the commands of a Markdown page into one shell beside a fresh cluster, and compares their output with the page.
-// Invariant: each step runs once. A page that has to wait for something says so in its own commands.
+// Invariant: a step runs once, unless the page tells its reader to repeat it.
 
+import { setTimeout as pause } from 'node:timers/promises'
 import { OutputMatcher, withoutHistory } from './output-matcher.ts'
 import { Stage } from './stage.ts'
 import type { Shell } from './terminal.ts'
 import { linesOf, type Step, stepsOf } from './transcript.ts'
+
+/** A busy test machine needs more time than a reader's. */
+const REPEAT_FOR_MS = 150_000
+const REPEAT_EVERY_MS = 200
 
 export interface PlayOptions {
   readonly shell?: Shell
@@ -28,7 +33,8 @@ export async function play(
   const steps = passes.flatMap(({ markdown }) => stepsOf(markdown))
   const stage = await Stage.open(shell)
   try {
-    if (steps.some(({ command }) => command.includes('curl '))) await stage.startCluster()
+    const startsCluster = steps.some(({ starts }) => starts === 'cluster')
+    if (!startsCluster && steps.some(({ command }) => command.includes('curl '))) await stage.startCluster('npm start')
     for (const pass of passes) await playPass(stage, pass, before)
     return steps.length
   } finally {
@@ -41,8 +47,20 @@ async function playPass(stage: Stage, { markdown, isClusterUsed }: Pass, before:
   const compared = (lines: readonly string[]): readonly string[] => (isClusterUsed ? lines.map(withoutHistory) : lines)
   for (const step of stepsOf(markdown)) {
     await before?.(step, stage.url)
+    if (step.starts === 'cluster') await stage.startCluster(step.command)
+    else if (step.starts === 'node') await stage.startNode(step.command)
+    else await playStep(stage, step, (output) => matcher.difference(compared(step.expected), compared(linesOf(output))))
+  }
+}
+
+async function playStep(stage: Stage, step: Step, differenceOf: (output: string) => string | null): Promise<void> {
+  const giveUpAt = performance.now() + (step.isRepeated ? REPEAT_FOR_MS : 0)
+  for (;;) {
     const output = await stage.run(step.command)
-    const difference = matcher.difference(compared(step.expected), compared(linesOf(output)))
-    if (difference !== null) throw new Error(`${difference}\n\nThe step:\n${step.command}\n\nIts output:\n${output}`)
+    const difference = differenceOf(output)
+    if (difference === null) return
+    if (performance.now() >= giveUpAt)
+      throw new Error(`${difference}\n\nThe step:\n${step.command}\n\nIts output:\n${output}`)
+    await pause(REPEAT_EVERY_MS)
   }
 }

@@ -10,7 +10,7 @@ import { describe, expect, it } from 'vitest'
 import { WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { OutputMatcher } from '../../../scripts/walk/output-matcher.ts'
-import { stepsOf } from '../../../scripts/walk/transcript.ts'
+import { type Step, stepsOf } from '../../../scripts/walk/transcript.ts'
 import { play } from '../../../scripts/walk/walk.ts'
 import { IS_RELEASE } from '../../suites.ts'
 
@@ -24,9 +24,14 @@ const block = (language: string, ...lines: string[]): string => ['```' + languag
 
 const README = page('README.md')
 const TUTORIAL = page('docs/guides/tutorial.md')
-/** A reader comes to the tutorial with the keys that the README has written. */
 const README_AND_TUTORIAL = README + TUTORIAL
 const hasZsh = spawnSync('zsh', ['--version']).status === 0
+
+const THE_END = block('bash', ': the end')
+const atTheEnd =
+  (work: (url: string) => Promise<void>) =>
+  async ({ command }: Step, url: string) =>
+    command === ': the end' ? work(url) : undefined
 
 /** Runs an example to its end. If it is a server, sends it the requests that it suggests, and then stops it. */
 async function runExample(name: string, url: string): Promise<void> {
@@ -64,49 +69,41 @@ async function runFirstProgram(url: string): Promise<string> {
 }
 
 describe('the examples in the manual', () => {
-  it('work on one cluster, beside the first program of the installation guide', { timeout: 600_000 }, async () => {
+  it('work in the README, beside the first program of the installation guide', { timeout: 600_000 }, async () => {
     let printed = ''
-    await play(README_AND_TUTORIAL, {
-      before: async ({ command }, url) => {
-        if (command.includes('rm -r .quorate')) printed = await runFirstProgram(url)
-      },
-    })
+    await play(README + THE_END, { before: atTheEnd(async (url) => void (printed = await runFirstProgram(url))) })
     expect(printed).toContain('dark')
   })
 
+  it('work in the tutorial', { timeout: 600_000 }, async () => {
+    expect(await play(TUTORIAL)).toBeGreaterThan(25)
+  })
+
   if (IS_RELEASE)
-    it(
-      'work after a bench and an abandoned tutorial, beside the example applications',
-      { timeout: 900_000 },
-      async () => {
-        const examples = readdirSync(join(ROOT, 'examples')).flatMap((file) => /^.+(?=\.ts$)/.exec(file) ?? [])
-        expect(examples).toContain('cart')
-        // The reader stops while repairs are paused and a replica lacks a key, and also leaves a link cut.
-        const [firstHalf, rest] = TUTORIAL.split('The three clocks are equal')
-        expect(rest).toBeDefined()
-        const abandon = block(
-          'console',
-          '$ quorate bench --duration 1 --quiet > /dev/null',
-          '$ cut_link',
-          "$ quorate cluster 2>&1 | grep -o 'An experiment[^.]*'",
-          'An experiment has paused hinted handoff and anti-entropy',
-          'An experiment has cut the link node-0 ↔ node-2',
-        )
-        await play(
-          [{ markdown: README + firstHalf + abandon }, { markdown: README_AND_TUTORIAL, isClusterUsed: true }],
-          {
-            before: async ({ command }, url) => {
-              if (command.includes('rm -r .quorate')) for (const example of examples) await runExample(example, url)
-            },
-          },
-        )
-      },
-    )
+    it('work in the README after a bench, beside the example applications', { timeout: 900_000 }, async () => {
+      const examples = readdirSync(join(ROOT, 'examples')).flatMap((file) => /^.+(?=\.ts$)/.exec(file) ?? [])
+      expect(examples).toContain('cart')
+      const bench = block('bash', 'npm run -s quorate -- bench --duration 1 --quiet > /dev/null')
+      await play([{ markdown: README + bench }, { markdown: README + THE_END, isClusterUsed: true }], {
+        before: atTheEnd(async (url) => {
+          for (const example of examples) await runExample(example, url)
+        }),
+      })
+    })
+
+  if (IS_RELEASE)
+    it('work in a tutorial that starts over', { timeout: 900_000 }, async () => {
+      // The reader stops while repairs are paused and a replica lacks a key.
+      const [firstHalf, rest] = TUTORIAL.split('The three clocks are equal')
+      expect(rest).toBeDefined()
+      await play([{ markdown: firstHalf! }, { markdown: TUTORIAL }])
+    })
 
   if (IS_RELEASE)
     it.skipIf(!hasZsh)('work in zsh too, also after nodes were killed', { timeout: 600_000 }, async () => {
       const kill = block('bash', 'kill -9 $(cat .quorate/node-{3,4}.pid)')
-      const passes = [{ markdown: README + kill }, { markdown: README, isClusterUsed: true }, { markdown: TUTORIAL }]
+      const again = README.replace('npm ci && npm start', '')
+      const passes = [{ markdown: README + kill }, { markdown: again, isClusterUsed: true }, { markdown: TUTORIAL }]
       expect(await play(passes, { shell: 'zsh' })).toBeGreaterThan(20)
     })
 
@@ -125,25 +122,14 @@ describe('the front pages', () => {
     expect(stepsOf(README_AND_TUTORIAL).filter(({ command }) => /[#!\t]/.test(command))).toEqual([])
   })
 
-  it('wait only in a loop that gives up', async () => {
-    const commands = stepsOf(README_AND_TUTORIAL)
+  it('have no loop, at most three helpers of one line, and one kill, and delete no directory', () => {
+    const commands = stepsOf(TUTORIAL)
       .map(({ command }) => command)
       .join('\n')
-    const retry = /^retry\(\) [^]*?^}/m.exec(commands)?.[0] ?? ''
-    expect(commands.replace(retry, '')).not.toMatch(/\b(?:until|while|wait)\b/)
-    await play(block('bash', retry, 'WAIT_SECONDS=1', 'retry false') + block('text', 'gave up: false'))
+    expect(commands).not.toMatch(/\b(?:until|while|wait|sleep|rm|mv)\b/)
+    expect(commands.match(/^\w+\(\) .*/gm)).toEqual(Array(3).fill(expect.stringMatching(/; }$/)))
+    expect(commands.match(/kill/g)).toHaveLength(1)
   })
-
-  it(
-    'signal no other process whose pid is in a file, and notice a node that still runs',
-    { timeout: 240_000 },
-    async () => {
-      const [shorthands] = stepsOf(TUTORIAL)
-      const stop = ['echo $$ > .quorate/node-0.pid', 'stop_cluster && echo stopped']
-      const refusal = block('text', 'stop what still runs on these ports, and try again')
-      expect(await play(block('bash', shorthands!.command, ...stop) + refusal)).toBe(1)
-    },
-  )
 
   it('name only sources that exist', () => {
     const paths = README_AND_TUTORIAL.match(/\b(?:src|scripts)\/[\w./-]+/g) ?? []
@@ -172,6 +158,12 @@ describe('a transcript', () => {
       { command: 'one\ntwo', expected: ['a'], line: 2 },
       { command: 'three', expected: [], line: 11 },
     ])
+  })
+
+  it('repeats a block only if the page says so', async () => {
+    const counting = block('bash', 'echo $((++count))') + block('text', '3')
+    expect(await play(`Repeat this:\n\n${counting}`)).toBe(1)
+    await expect(play(counting)).rejects.toThrow('this run printed\n  1')
   })
 
   it('is played in one shell, and fails on an error that the page does not show', async () => {
