@@ -33,8 +33,8 @@ export async function play(
   const steps = passes.flatMap(({ markdown }) => stepsOf(markdown))
   const stage = await Stage.open(shell)
   try {
-    const startsCluster = steps.some(({ starts }) => starts === 'cluster')
-    if (!startsCluster && steps.some(({ command }) => command.includes('curl '))) await stage.startCluster('npm start')
+    const startsItsNodes = steps.some(({ starts }) => starts !== undefined)
+    if (!startsItsNodes && steps.some(({ command }) => command.includes('curl '))) await stage.startCluster('npm start')
     for (const pass of passes) await playPass(stage, pass, before)
     return steps.length
   } finally {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import { WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
+import { MAIN, WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { OutputMatcher } from '../../../scripts/walk/output-matcher.ts'
 import { type Step, stepsOf } from '../../../scripts/walk/transcript.ts'
@@ -73,6 +73,21 @@ describe('the examples in the manual', () => {
     let printed = ''
     await play(README + THE_END, { before: atTheEnd(async (url) => void (printed = await runFirstProgram(url))) })
     expect(printed).toContain('dark')
+  })
+
+  it('start three nodes by hand, as the help of start does', { timeout: 240_000 }, async () => {
+    const section = /^## Three nodes by hand[^]*?^## /m.exec(page('docs/operations/running.md'))?.[0] ?? ''
+    const help = spawnSync(process.execPath, [MAIN, 'start', '--help'], { encoding: 'utf8' }).stdout
+    const flagsIn = (text: string) =>
+      text
+        .replaceAll('\\\n', '')
+        .match(/(?<=start )--name.*/g)
+        ?.map((line) => line.match(/--\S+ \S+/g)?.sort())
+    expect(flagsIn(section)).toHaveLength(3)
+    expect(flagsIn(help)).toEqual(flagsIn(section))
+    expect(help.indexOf('--expect')).toBeLessThan(help.indexOf('--allowed-hosts'))
+    // One terminal runs all three.
+    expect(await play(section.replaceAll(/\n(?=npm run.*--name [bc])/g, ' &\n'))).toBe(2)
   })
 
   it('work in the tutorial', { timeout: 600_000 }, async () => {

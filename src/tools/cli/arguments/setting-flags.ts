@@ -32,10 +32,25 @@ const PLACEHOLDERS: Readonly<Record<SettingKind, string>> = {
   list: '<list>',
 }
 
+/** The help lists these first. */
+const USUAL: readonly SettingName[] = [
+  'name',
+  'host',
+  'port',
+  'peerHost',
+  'peerPort',
+  'advertise',
+  'data',
+  'join',
+  'expect',
+  'respPort',
+]
+
 export function addSettingFlags(command: Command): Command {
   for (const setting of SETTINGS) {
     const description = `${setting.description}${defaultOf(setting)} [${setting.env}]`
     const option = new Option(`${setting.flag} ${PLACEHOLDERS[setting.kind]}`, description)
+    if (USUAL.includes(setting.name)) option.helpGroup('Usual options:')
     if (setting.kind === 'list') option.argParser<string[] | undefined>((text, earlier = []) => [...earlier, text])
     command.addOption(option)
   }

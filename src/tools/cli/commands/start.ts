@@ -34,6 +34,15 @@ const DISK_FULL =
   'the disk is full, so changes that were not yet durable are dropped. Free disk space before the next start'
 const DISK_HUNG = 'the disk does not answer, so changes that were not yet durable are dropped. Check the volume'
 
+const HELP_AFTER = `
+Three nodes on one machine, each in a terminal of its own:
+  quorate start --name a --expect 3 --join 127.0.0.1:7491 \\
+    --port 7480 --peer-port 7481
+  quorate start --name b --expect 3 --join 127.0.0.1:7481 \\
+    --port 7490 --peer-port 7491
+  quorate start --name c --expect 3 --join 127.0.0.1:7481 \\
+    --port 7500 --peer-port 7501`
+
 interface StartFlags {
   readonly withParent?: boolean
   readonly member?: string
@@ -43,6 +52,7 @@ export function register(command: Command, io: CommandIo): void {
   addSettingFlags(command)
     .option('--with-parent', 'stop when the parent process exits (requires an IPC channel to it)')
     .addOption(new Option('--member <name>', 'run as a member that a supervisor has started').hideHelp())
+    .addHelpText('after', HELP_AFTER)
     .action(async ({ withParent = false, member }: StartFlags) => {
       const orders = member === undefined ? null : await receiveOrders()
       if (member !== undefined && orders === null) throw new UsageError('--member needs a supervisor; use --processes')
