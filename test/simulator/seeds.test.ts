@@ -47,7 +47,7 @@ test('buckets are created, cleared and deleted with members absent', LIMIT, asyn
 })
 
 test('a careless operator loses no strict write', LIMIT, async () => {
-  const results = await passing('operator', 24, 1)
+  const results = await passing('operator', 38, 1)
   const kinds = results.flatMap(({ operations, verdicts }) => Object.keys({ ...operations, ...verdicts }))
   for (const kind of [
     'remove ok',
