@@ -34,8 +34,8 @@ export function checkBounds(world: World): void {
     const valueFilesMax =
       plan.valueLimits || valueFiles > 0 ? Math.min(valueFiles, openValueFilesMax) + VALUE_FILES_BEYOND_LIMIT : 0
     if (files > FILES_MAX + valueFilesMax) violations.add('G14', `${name} has ${files} files open`)
-    // A node keeps dialing a member whose host is gone.
-    const peers = Math.max(cluster.hosts.length, components.membership.peers.length) - 1
+    // A node keeps dialing a member whose host is gone, and the last node may still be linked to one that has just left.
+    const peers = Math.max(2, cluster.hosts.length, components.membership.peers.length) - 1
     if (connections > CONNECTIONS_MAX * peers && !process?.paused)
       violations.add('G14', `${name} has ${connections} connections open`)
     const { hints, partitions } = { hints: components.storage.hints, partitions: components.storage.partitions() }
