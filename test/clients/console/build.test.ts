@@ -12,7 +12,13 @@ const ROOT = resolve(import.meta.dirname, '../../..')
 test('an edit gives the page a new file, and a build without one writes nothing', { timeout: 120_000 }, async () => {
   const copy = mkdtempSync(join(tmpdir(), 'quorate-pages-'))
   onTestFinished(() => rmSync(copy, { recursive: true, force: true }))
-  for (const part of ['src/clients/console', 'scripts/build', 'package.json', 'tsconfig.json'])
+  for (const part of [
+    'src/clients/console',
+    'src/support/shell-word.ts',
+    'scripts/build',
+    'package.json',
+    'tsconfig.json',
+  ])
     cpSync(join(ROOT, part), join(copy, part), { recursive: true })
   symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'))
   const build = async (): Promise<{ html: string; inode: number }> => {
