@@ -270,11 +270,13 @@ const OBSTACLES: Readonly<Record<string, [RegExp, (s: Scenario) => unknown]>> = 
 
 test.each(Object.entries(OBSTACLES))(
   'a member that %s is named, and the others are compacted',
-  async (_, [why, cause]) => {
+  async (what, [why, cause]) => {
     const s = await afterDelete()
     await cause(s)
     const problems = await compact(s.cluster, [s.r0])
-    expect(problems).toEqual([expect.stringMatching(new RegExp(`^${s.r2.name} .*(${why.source})`))])
+    // A disk can be too full for one step, and then keep the next from beginning.
+    expect(problems.length).toBeOneOf(what === 'has a full disk' ? [1, 2] : [1])
+    for (const problem of problems) expect(problem).toMatch(new RegExp(`^${s.r2.name} .*(${why.source})`))
     expect(markersOn([s.r0, s.r1])).toEqual(['<<live>>'])
   },
 )
