@@ -11,7 +11,7 @@ type Values = Partial<Record<SettingName, string>>
 
 function resolve({ file, ...input }: Partial<ConfigInput> & { readonly file?: string }): Configuration {
   const outcome = resolveConfig({
-    ...{ flags: {}, hostname: 'box', workingDirectory: '/work', ...input },
+    ...{ flags: {}, hostname: 'box', workingDirectory: '/srv', ...input },
     env: { HOME: '/home/ann', ...input.env },
     configFile: file === undefined ? null : 'q.json',
     readText: () => file ?? '',
@@ -39,7 +39,7 @@ test.for<[Values, string | RegExp, boolean]>([
   [{ hintBytesMax: '512' }, '512MiB', false],
   [{ memoryBytesMax: '4M' }, 'is 4 MiB', false],
   [{ hostsMin: '3' }, 'no effect', false],
-  [{ data: '~/q' }, /is \/work\/~\/q\..*move it first.*write \/home\/ann\/q /, true],
+  [{ data: '~/q' }, /is \/srv\/~\/q\..*move it first.*write \/home\/ann\/q /, true],
   [{ data: '$HOME/q' }, 'write /home/ann/q ', true],
   [{ data: '~bob/q' }, 'the absolute path that you meant', true],
   [{ data: '/var/${NAME}' }, 'no shell has expanded', true],
@@ -50,8 +50,8 @@ test.for<[Values, string | RegExp, boolean]>([
   [{ data: '/data # the volume' }, 'comment', true],
   [{ data: '/data --port 9000' }, 'name of a setting', true],
   [{ data: 'C:\\quorate' }, 'Windows', true],
-  [{ data: 'null' }, '/work/null', true],
-  [{ authFile: '~/auth.json' }, '/work/~/auth.json', false],
+  [{ data: 'null' }, '/srv/null', true],
+  [{ authFile: '~/auth.json' }, '/srv/~/auth.json', false],
   [{ respDatabases: '0=${BUCKET}' }, 'no shell has expanded', true],
   [{ pardon: '<id>' }, 'placeholder', false],
   [{ advertise: '0.0.0.0' }, 'every interface', true],
