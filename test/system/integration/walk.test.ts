@@ -49,7 +49,7 @@ async function runExample(name: string, url: string): Promise<void> {
       120_000,
     )
     expect(npm.exitCode, `${name}: ${output}`).toBe(isServing() ? null : 0)
-    const commands = output.match(/(?<=^ +)curl [^<\n]*$/gm) ?? []
+    const commands = output.match(/(?<=^ +)curl (?!.*LINK_IN_THE_RESPONSE).*$/gm) ?? []
     expect(commands.length > 0, `${name}: ${output}`).toBe(isServing())
     for (const command of commands) await promisify(exec)(`${command} --fail`, { cwd })
   } finally {
