@@ -21,9 +21,12 @@ const FILES_FACTOR = 1.5
 const RESERVE = { share: 3 / 16, bytesMax: 3 * 2 ** 30 }
 /** The WAL grows by `share` of the value bytes on disk, up to `memoryShareMax` of the memory budget. */
 const WAL = { share: 1 / 4, memoryShareMax: 1 / 2 }
-/** Hints take at most this part of the memory of a node that has values on disk. */
+/** The largest fraction of its memory that a node with values on disk spends on hints. */
 export const DISK_HINT_SHARE_MAX: number = 1 / 16
-/** The CPU time that a read from disk adds (docs/reference/performance.md). Only one replica does that for a read. */
+/**
+ * The CPU time that reading a value from disk adds to a request (docs/reference/performance.md). It counts once for
+ * each request, because only one replica reads the value.
+ */
 export const DISK_READ_SECONDS = 130e-6
 
 /** The demand if only each item's key and value reference stay in memory. */
@@ -31,7 +34,10 @@ export function keysOf(demand: Demand): Demand {
   return { ...demand, itemBytes: demand.keyBytes + REFERENCE_BYTES }
 }
 
-/** With `auto`, a node that stores `items` keeps as many values in memory as there is room for. */
+/**
+ * Estimates which values a node that stores `items` keeps on disk. With `auto`, it keeps as many values in memory as
+ * there is room for.
+ */
 export function diskValuesOf(
   place: 'auto' | 'disk' | undefined,
   items: number,

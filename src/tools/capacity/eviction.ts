@@ -1,5 +1,5 @@
-// Sizes a bucket with eviction. Its budget bounds the memory that it takes, whatever the number of items, so memory
-// decides the number of nodes only as far as a share of the items is required to fit.
+// Sizes a bucket with eviction. Its budget bounds the memory that it takes, whatever the number of items. Memory
+// therefore affects the number of nodes only if a given share of the items is required to fit.
 
 import type { Demand } from './demand.ts'
 import { costFor, type CostModel } from './measured.ts'
@@ -21,9 +21,9 @@ export interface CacheFit {
   readonly items: number
 }
 
-/** The eviction policy's state for one key. */
+/** The memory that the eviction policy's state takes for one key. */
 const KEY_STATE_BYTES = 8
-/** The most of its budget that a bucket with eviction spends on hints (`replica/eviction/evictor.ts`). */
+/** The largest fraction of its budget that a bucket with eviction spends on hints (`replica/eviction/evictor.ts`). */
 export const HINT_SHARE_MAX = 0.05
 
 export function cachedItemBytes(costModel: CostModel, itemBytes: number): number {

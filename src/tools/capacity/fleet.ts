@@ -18,6 +18,7 @@ import { costFor, type CostModel, requestCost } from './measured.ts'
 import { copiesLeft, ringMembersOf, type Safety } from './safety.ts'
 import { readTraffic, writeTraffic } from './traffic.ts'
 
+/** The size of a cluster. `copies` is the replication factor, N. */
 export interface Fleet {
   readonly nodes: number
   readonly zones: number
@@ -31,7 +32,7 @@ export interface FleetParams {
   /** How long a failed node may be down before it returns, is replaced or is removed. */
   readonly awaySeconds: number
   readonly costModel: CostModel
-  /** As a multiple of the reference core's; by default 1. `costModel` is already scaled to it. */
+  /** The speed of a core as a multiple of the reference core's; by default 1. `costModel` is already scaled to it. */
   readonly coreSpeed?: number
   /** Absent if the bucket keeps every item. */
   readonly eviction?: Eviction | undefined
@@ -149,9 +150,10 @@ export function loadOf(
 }
 
 /**
- * What expired items still take while all nodes are up, as a number of whole items. Each stays until it is purged. If it
- * is an atomic key that was written with an idempotency key, as by the Node client, its record then outlasts the window of
- * results. The planner knows neither the mode nor the client, so it counts that record for every item.
+ * The memory that expired items still take while all nodes are up, expressed as a number of whole items. An expired
+ * item stays until it is purged. An atomic key that was written with an idempotency key, as the Node client does, then
+ * keeps a record for another `RESULT_WINDOW_MS`. The planner knows neither the bucket's mode nor the client, so it
+ * counts that record for every item.
  */
 function expiredItems(
   { expiriesPerSecond, keyBytes, itemBytes }: Demand,
@@ -164,7 +166,7 @@ function expiredItems(
 
 /** The time from an expiry to the purge, on a busy cluster. */
 const PURGE_SECONDS = 30
-/** A register with one result and no value takes as much as a value of this size. */
+/** An atomic key's register with one result and no value takes as much memory as a value of this size. */
 const RESULT_BYTES = 100
 
 /**
@@ -180,7 +182,7 @@ export function waitingItems(fleet: Fleet, demand: Demand, params: FleetParams):
   return demand.expiriesPerSecond * awaySeconds * Math.min(1, shared) * Math.min(1, size)
 }
 
-/** An expiry marker takes at most as much as a value of this size. */
+/** An expiry marker takes at most as much memory as a value of this size. */
 const MARKER_BYTES = 50
 
 function requestLoad(

@@ -28,7 +28,10 @@ export interface Placement {
 export interface HotKeyRates {
   readonly readsPerSecond: number
   readonly writesPerSecond: number
-  /** Read requests per second at each replica: if no read shared one, with coalescing, and with the local cache too. */
+  /**
+   * Read requests per second at each replica. `unshared` assumes that every client read makes its own requests,
+   * `coalesced` that concurrent reads share them, and `cached` that the local cache is used too (null without one).
+   */
   readonly replicaReads: { readonly unshared: number; readonly coalesced: number; readonly cached: number | null }
 }
 
@@ -37,8 +40,9 @@ export type RequestLoad = Pick<NodeLoad, 'cores' | 'networkBytesPerSecond'>
 /** While reads of a key overlap, a node starts rounds of replica requests at least 2 ms apart (`cache/hot-keys.ts`). */
 const ROUNDS_PER_SECOND_MAX = 500
 /**
- * The measured cost of hot reads includes the replicas' work, so the plan spreads that work over all nodes. A replica
- * absorbs this many cores of it in its CPU reserve, which is twice as large; the rest is added to its load.
+ * The cores that a replica may spend on answering hot reads before that work is added to its load. The measured cost of
+ * hot reads already includes the replicas' work, so the plan spreads it over all nodes. The replicas, which really do
+ * the work, absorb this much of it in their CPU reserve, which is twice as large.
  */
 const REPLICA_CORES_IN_RESERVE = 0.15
 
@@ -57,7 +61,10 @@ export function hotKeyRates(hotKey: HotKey, demand: Demand, { serving, replicasU
   }
 }
 
-/** A write invalidates only its coordinator's cached answer. This assumes the worst: it does so on all nodes. */
+/**
+ * The highest rate at which one node asks the replicas for the key. A write invalidates only its coordinator's cached
+ * answer, but this assumes the worst case, in which it invalidates the answer on all nodes.
+ */
 function roundsPerSecondMax({ localCacheMs, writeShare }: HotKey, demand: Demand): number {
   return Math.min(ROUNDS_PER_SECOND_MAX, 1000 / localCacheMs + writeShare * demand.writesPerSecond)
 }

@@ -10,7 +10,10 @@ import { costFor } from './measured.ts'
 import type { CapacityPlan, CapacityQuery } from './plan.ts'
 import { ringMembersOf } from './safety.ts'
 
-/** A range in seconds, from a light load, beside which repair never pauses, to one that leaves it only its minimum. */
+/**
+ * The range of a duration, in seconds. `calm` applies under a light load, when repair never pauses. `busy` applies
+ * under a heavy load, when repair gets only its minimum share of the time.
+ */
 export interface Span {
   readonly calm: number
   readonly busy: number
@@ -49,7 +52,7 @@ const HINT_HEAD_BYTES = 100
  * These values mirror those of `repair`, which this module may not import; a test keeps them equal.
  */
 export const REPAIR_RATES = { pageBytes: 262_144, pagesAtOnce: 3, shareMin: 0.0625, requestSeconds: 0.0005 }
-/** What a page waits for the network and for the disks of both nodes, within one data center. */
+/** The time that one page of a transfer waits for the network and for both nodes' disks, within one data center. */
 const PAGE_WAIT_SECONDS = 0.006
 
 export function lossOfOne({ fleet, demand, limits, cache, diskValues }: CapacityPlan, query: CapacityQuery): NodeLoss {

@@ -30,15 +30,15 @@ const SLACK = { bytes: 20 * 2 ** 20, share: 0.05 }
 /** Memory for hints, in addition to the data (`--hint-bytes-max`). */
 export const HINT_BYTES_MAX: number = 256 * 2 ** 20
 /**
- * Record references have 32 bits (`storage/memtable/arena.ts`). Values of `valueBytesMax` or more are stored outside
- * the arena.
+ * The most data that the memtable's arena can hold, because record references have 32 bits
+ * (`storage/memtable/arena.ts`). Values of `valueBytesMax` or more are stored outside the arena.
  */
 const ADDRESSABLE = { bytes: 16 * GIB, valueBytesMax: 64 * 1024 }
-/** Kept free by `storage/space/disk-budget.ts`. */
+/** The disk space that `storage/space/disk-budget.ts` keeps free. */
 const DISK_RESERVE_BYTES = 48 * 2 ** 20
-/** A node runs one event loop. Closer to a full core, requests start to queue. */
+/** The CPU limit of a node, which runs one event loop. Closer to a full core, requests start to queue. */
 const CORES_MAX = 0.7
-/** The other half of the bandwidth is reserved for bootstrapping nodes. */
+/** The share of the bandwidth that requests may use. The rest is reserved for bootstrapping nodes. */
 const NETWORK_SHARE_MAX = 0.5
 
 /** The value to pass as `--memory-bytes-max`, whose default is at most 4 GiB however much the machine has. */

@@ -19,8 +19,9 @@ export interface RequestCost {
 export interface CostModel {
   /** Memory per stored copy in bytes, including the index and overwritten data that is not compacted yet. */
   readonly memory: Cost
-  /** Peak size of the data directory as a multiple of the stored keys and values; below, the write amplification. */
+  /** Peak size of the data directory as a multiple of the stored keys and values. */
   readonly diskFactor: number
+  /** Write amplification: the bytes written to disk for each byte of key and value that is stored. */
   readonly diskWriteFactor: number
   /** CPU seconds summed over all nodes, for a durable write and for a read. */
   readonly writeCpu: RequestCost
@@ -49,8 +50,9 @@ export const MEASURED_ROWS = {
   'hot-cached-get': 136,
 }
 /**
- * The planner assumes an AMD EPYC core, so that a plan does not change with the machine that ran the benchmark. On that
- * core, etcd and Redis take this share of the CPU time that they took beside the rows above.
+ * Converts the CPU times above to those of the planner's reference core, an AMD EPYC, so that a plan does not change
+ * with the machine that ran the benchmark. It is the CPU time of etcd and Redis on the reference core, divided by their
+ * CPU time on that machine.
  */
 export const REFERENCE_CORE_SHARE = 0.6
 /** The bytes of one operation between the client and its node, and between the nodes. */
@@ -64,7 +66,10 @@ const BYTES = { key: 11, value: 100, largeValue: 8192 }
 
 type RowName = keyof typeof MEASURED_ROWS
 
-/** A pipelined command costs about the replicas' work alone. What HTTP costs beyond that is the coordinator's. */
+/**
+ * Splits the measured CPU time of a request between the coordinator and the replicas. A pipelined command costs about
+ * as much as the replicas' work alone, so the extra cost of an HTTP request is counted for the coordinator.
+ */
 function cpuOf(single: RowName, large: RowName, pipelined: RowName, copies: number): RequestCost {
   const seconds = (row: RowName): number => (MEASURED_ROWS[row] * REFERENCE_CORE_SHARE) / 1e6
   const perByte = Math.max(0, seconds(large) - seconds(single)) / (BYTES.largeValue - BYTES.value) / copies

@@ -154,7 +154,7 @@ function usage(load: NodeLoad, limits: NodeLoad): { readonly tightest: Resource;
   return { tightest, share: shareOf(load, limits, tightest) }
 }
 
-/** Rounded down to a tenth of a month. */
+/** The months for which `lasts` holds, rounded down to a tenth. Null if it still holds after `MONTHS_MAX`. */
 function monthsLeft(lasts: (months: number) => boolean): number | null {
   if (lasts(MONTHS_MAX)) return null
   let from = 0

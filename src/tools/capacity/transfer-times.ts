@@ -1,7 +1,8 @@
 // Estimates how long a full backup and its restore take on a planned cluster that serves nothing else.
 //
-// All data passes through one command, on a machine like those of the nodes. Its CPU time is added to that of the
-// busiest node, although the two overlap in part; that allows for the waits for disks, which are not measured.
+// All data passes through one command, which runs on a machine like those of the nodes. The command's CPU time is added
+// to that of the busiest node, although the two partly overlap. The excess allows for disk waits, which are not
+// measured.
 
 import { PARTITIONS } from './fleet.ts'
 import { type Cost, costFor, MEASURED_COPIES, REFERENCE_CORE_SHARE } from './measured.ts'
@@ -42,7 +43,8 @@ export function backupPlanOf(
 
   const partitionsAhead = PARTITIONS * Math.min(RESTORE_LIMITS.records / items, RESTORE_LIMITS.bytes / bytes)
   const replicaSets = Math.max(1, Math.min(partitionsAhead, RESTORE_LIMITS.batches, fleet.nodes / copies))
-  // A coordinator sends each value to the other replicas. If every node is a replica, they take turns at that.
+  // A coordinator sends each value to the other replicas. If every node is a replica, the nodes take turns as
+  // coordinator.
   const coordinators = fleet.nodes === copies ? copies : Math.max(1, Math.min(partitionsAhead, fleet.nodes))
   const restoreSeconds = ({ command, nodes }: TransferCost): number =>
     Math.max(
