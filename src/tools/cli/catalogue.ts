@@ -106,6 +106,7 @@ export function commandOf(argv: readonly string[]): string | undefined {
   return argv.find((word) => COMMANDS.some(({ name }) => name === word))
 }
 
+/** The commands that never change a cluster or a file. */
 const READING = [
   'get',
   'keys',
@@ -120,7 +121,7 @@ const READING = [
   'version',
 ]
 
-/** Whether the parsed command, or subcommand, may change a cluster or a file. A command that is not named here does. */
+/** Whether the parsed command, or subcommand, may change a cluster or a file. By default a command is assumed to. */
 export function changesSomething(name: string, parsed: Command): boolean {
   const has = (...options: string[]): boolean => options.some((option) => parsed.getOptionValue(option) !== undefined)
   switch (name) {

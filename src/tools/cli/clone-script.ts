@@ -11,7 +11,8 @@ import { environmentForScripts } from './processes/signals.ts'
 /** Resolves when the script succeeds. Otherwise its exit status becomes this command's. */
 export async function runCloneScript(path: string, args: readonly string[], io: CommandIo): Promise<void> {
   const file = `${PROJECT_FOLDER}${path}`
-  // A script does not notice a short write to a file, so its output goes there through this process.
+  // Node ignores a short write to a file on stdout, so output for a file is relayed through this process, which checks
+  // it.
   const isFile = io.stdout.fd !== undefined && !(io.stdout instanceof Socket)
   const flags = ['--disable-warning=ExperimentalWarning', '--disable-sigusr1']
   const child = spawn(process.execPath, [...flags, file, ...args], {

@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
-/** The repository or the installed package; this file is two levels down in both. */
+/** The root of the repository or of the installed package. It is three levels above this file's folder in both. */
 export const PROJECT_FOLDER: string = fileURLToPath(new URL('../../../', import.meta.url))
 
 export const IS_CLONE: boolean = existsSync(`${PROJECT_FOLDER}scripts/bench`)

@@ -40,7 +40,7 @@ An edit is { id, client, number }, and random() returns a number from 0 to below
 
 type Exports = Readonly<Record<string, unknown>>
 
-/** To `import`, the default export of a CommonJS module is all of `module.exports`. */
+/** The exports of an ES or CommonJS module. `import` presents all of `module.exports` as the default export. */
 function exportsOf(namespace: Exports): Exports {
   const { default: exported } = namespace
   if (typeof exported === 'function') return { ...Object.fromEntries(Object.entries(exported)), ...namespace }
@@ -75,7 +75,10 @@ async function loadMerge(file: string, io: ProcessIo): Promise<MergeModule | nul
   }
 }
 
-/** A `vm` timeout is the only way to interrupt an infinite loop without ending the process. */
+/**
+ * Returns a function that runs code under a time limit. A `vm` timeout is the only way to interrupt an infinite loop
+ * without ending the process.
+ */
 function limitOf(milliseconds: number): Limit {
   const box: { call: () => void } = { call: () => {} }
   const context = createContext(box)

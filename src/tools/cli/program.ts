@@ -29,7 +29,7 @@ export async function run(argv: readonly string[], streams: ProcessIo = processI
   const io = { ...streams, result: new JsonResult() }
   let hasLostMessages = false
   io.stderr.on('error', (error) => (hasLostMessages ||= !isClosedPipe(error)))
-  // The function that writes a result reports its failure.
+  // Errors on stdout are ignored here, because `printRawIfRead` reports a failed write.
   io.stdout.on('error', () => {})
   const status = await execute(argv, io).then(
     () => EXIT.done,
@@ -37,7 +37,8 @@ export async function run(argv: readonly string[], streams: ProcessIo = processI
   )
   // A stream emits its error after the write has returned.
   await nextTurn()
-  // A node counts the lines that it cannot log, and its status says only how it has stopped.
+  // A command fails if it could not write to stderr. `start` is exempt: a node counts the lines that it cannot log, and
+  // its exit status says only how it has stopped.
   return status === EXIT.done && hasLostMessages && commandOf(argv) !== 'start' ? EXIT.failed : status
 }
 

@@ -1,4 +1,4 @@
-// Reads the version from package.json, which is two levels up from both the source file and the built file.
+// Reads the version from package.json, which is three levels above this file's folder, in a clone and in the package.
 
 import { readFileSync } from 'node:fs'
 

@@ -44,10 +44,10 @@ export class ClusterAgent implements AsyncDisposable {
   /** `origins` are the addresses that the user gave. */
   constructor(origins: readonly string[], { token, ca, tlsName, proxy }: Credentials) {
     const { signal } = this.#closing
-    // Every socket listens.
+    // Every socket adds a listener to this signal, so Node's warning about too many listeners is turned off.
     setMaxListeners(0, signal)
     const givenHosts = origins.map((origin) => hostOf(new URL(origin).hostname))
-    // A member that was not given may also have the certificate of one that was.
+    // A member that the client has discovered may also present a certificate for one of the hosts that the user gave.
     const checkServerIdentity = (host: string, certificate: PeerCertificate): Error | undefined =>
       checkNames(host, certificate, givenHosts.includes(host) ? [tlsName] : [tlsName, ...givenHosts])
     const socket = { signal, timeout: CONNECT_TIMEOUT_MS, allowH2: false }
@@ -66,7 +66,10 @@ export class ClusterAgent implements AsyncDisposable {
   }
 }
 
-/** Requests for `http` nodes are forwarded, because most proxies open tunnels only to port 443. The others use a tunnel. */
+/**
+ * Makes the agent for a proxy. The proxy forwards requests for `http` nodes, because most proxies open tunnels only to
+ * port 443. Requests for `https` nodes use a tunnel.
+ */
 function proxyAgentOf(
   { origin, authorization }: HttpProxy,
   socket: buildConnector.BuildOptions,
@@ -81,7 +84,8 @@ function proxyAgentOf(
     requestTls,
     // The pool that asks for tunnels.
     clientFactory: (url) => new Pool(url, { ...POOL, connect, headersTimeout: CONNECT_TIMEOUT_MS }),
-    // The pools that carry requests. One that forwards them would not get the agent's settings.
+    // The pools that carry requests. A pool that forwards through the proxy does not inherit the agent's settings, so
+    // it gets them here.
     factory: (url, options) => new Pool(url, isProxy(url) ? { ...POOL, connect } : options),
   })
 }

@@ -22,7 +22,7 @@ const PAGE_HEAD_BYTES_MAX = 2048
 /** A buffered HTTP response. */
 export interface Answer {
   readonly origin: string
-  /** The origin of `--proxy`, which may have made up the response. */
+  /** The origin of `--proxy`, if any. The response may then be the proxy's own and not a node's. */
   readonly proxy: string | null
   readonly status: number
   /** Keyed by lower-case name. Repeated headers are joined (RFC 9110, section 5.3). */

@@ -1,7 +1,7 @@
 // What a command needs to reach a cluster besides its addresses.
 
 export interface Credentials {
-  /** A function is called again after a 401. It never rejects. */
+  /** The access token, or a function that returns it. The function is called again after a 401, and never rejects. */
   readonly token?: string | (() => Promise<string>)
   /** Certificates in PEM form, trusted instead of the system's. */
   readonly ca?: string
@@ -11,7 +11,7 @@ export interface Credentials {
 }
 
 export interface HttpProxy {
-  /** It has no user name or password, so messages may show it. */
+  /** The proxy's URL without user name or password, so messages may show it. */
   readonly origin: string
   /** The value of `Proxy-Authorization`. */
   readonly authorization: string | null

@@ -10,7 +10,7 @@ export const EXIT = { done: 0, failed: 1, usage: 2, notFound: 3, quorumNotMet: 4
 export class CommandError extends Error {
   readonly status: number
   readonly json: unknown
-  /** The code of the node's refusal, where a caller decides by it. */
+  /** The `code` of the node's error response. It is set only where a caller needs it for a decision. */
   readonly problemCode: string | undefined
   constructor(message: string, status: number = EXIT.failed, json?: unknown, problemCode?: string) {
     super(message)

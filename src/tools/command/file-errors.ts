@@ -27,7 +27,7 @@ export function unwritableStream(name: string, error: unknown): CommandError {
   return new CommandError(`cannot write to ${name}: ${escapeText(reasonOf(error))}`, EXIT.failed)
 }
 
-/** A socket whose reader has left data unread is reset instead of broken. */
+/** Whether a write failed because the reader has gone. A socket with unread data reports ECONNRESET, not EPIPE. */
 export function isClosedPipe(error: unknown): boolean {
   return codeOf(error) === 'EPIPE' || codeOf(error) === 'ECONNRESET'
 }

@@ -1,5 +1,5 @@
-// Converts between text and HTTP header values. A header value is bytes, which Node represents as Latin-1 characters;
-// the command line sends and reads those bytes as UTF-8, as curl does.
+// Checks and decodes the text in HTTP header values. A header value is bytes, which Node represents as Latin-1
+// characters; the command line sends and reads those bytes as UTF-8, as curl does.
 
 import { isUtf8 } from 'node:buffer'
 

@@ -7,7 +7,7 @@ import { escapeText } from './text.ts'
 
 export const CHECK_URL = 'check --url or QUORATE_URL'
 const CHECK_PROXY = 'check --proxy or QUORATE_PROXY'
-/** The address is wrong or its node is down, as opposed to one request having failed. */
+/** Error codes which mean that the address is wrong or its node is down, and not just that one request has failed. */
 const UNREACHABLE = /^(EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|ETIMEDOUT)$|CERT/
 
 /** Describes an error of the HTTP client, with advice. `proxy` is the origin of `--proxy`. */

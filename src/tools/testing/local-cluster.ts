@@ -36,7 +36,9 @@ export class LocalCluster implements TestCluster {
   readonly #timeoutMs: number
   readonly #script: string | undefined
   readonly #nodes: LocalNode[] = []
-  /** The side of the partition of each node that a group names. All other nodes are on one further side. */
+  /**
+   * The side of the network partition for each node that a group names. All other nodes are together on a further side.
+   */
   #sides = new Map<LocalNode, number>()
   #stopped: Promise<void> | null = null
 

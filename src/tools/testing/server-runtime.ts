@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 
 const MAJOR_MIN = 24
 
-/** Undefined when this module runs from the sources, where the node does too. */
+/** The main script of the installed package. Undefined if this module runs from the sources, as the node then does. */
 export function serverScript(): string | undefined {
   if (ownLocation().endsWith('/server-runtime.ts')) return undefined
   try {

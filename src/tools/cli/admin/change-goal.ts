@@ -1,6 +1,6 @@
-// Decides whether the membership change that a command asked for has happened. A cluster at rest does not show that:
-// the request may have been lost with the node that took it, or cancelled, and a leaving member may have been removed
-// before its handover.
+// Decides whether the membership change that a command asked for, its goal, has happened. It is not enough that no
+// change is in progress: the request may have been cancelled, or lost with the node that received it, and a leaving
+// member may have been removed before it handed over its data.
 
 import { CommandError } from '../../command/exit-status.ts'
 import { jsonObject, type JsonObject, numberAt, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
@@ -13,7 +13,7 @@ export interface Attributes {
 }
 
 export type Goal =
-  /** Whatever is in progress has ended. */
+  /** The goal of `quorate cluster --wait`: any change that is in progress has ended. */
   | { readonly type: 'rest' }
   | { readonly type: 'leave' | 'remove'; readonly members: readonly string[] }
   | { readonly type: 'replace'; readonly member: string; readonly replacement: string }
@@ -27,12 +27,12 @@ export function departingIn(goal: Goal): readonly string[] {
   return goal.type === 'leave' || goal.type === 'remove' ? goal.members : []
 }
 
-/** Follows the answers to `GET /v1/transfers`. */
+/** Tracks the progress towards a goal through successive answers to `GET /v1/transfers`. */
 export class GoalTracker {
   readonly #goal: Goal
-  /** A name can join again, so it is enough that a member was absent once. */
+  /** The departing members that some answer did not list. One absence is enough, because the name can join again. */
   readonly #gone = new Set<string>()
-  /** The leaving members that were last seen out of reach with their handover unfinished. */
+  /** The leaving members that were unreachable, with their handover unfinished, when they were last listed. */
   readonly #stranded = new Set<string>()
 
   constructor(goal: Goal) {
@@ -43,7 +43,7 @@ export class GoalTracker {
     return this.#stranded.size > 0
   }
 
-  /** Throws if a member is gone that was not seen to hand over its data. */
+  /** Records one answer. Throws if a leaving member is gone but was not seen to hand over its data. */
   note(transfers: JsonObject): void {
     const listed = namesIn(transfers)
     for (const name of departingIn(this.#goal)) {
@@ -72,7 +72,10 @@ export class GoalTracker {
     if (isUnfinished && textsAt(change, 'leaving').includes(name)) this.#stranded.add(name)
   }
 
-  /** Says why the goal is neither reached nor on its way, or returns null. `isOver` means that the cluster is at rest. */
+  /**
+   * Returns why the goal has been missed, or null if it is reached or still in progress. `isOver` means that the
+   * cluster has no change or transfer left to finish.
+   */
   async whyMissed(
     transfers: JsonObject,
     isOver: boolean,
@@ -101,7 +104,10 @@ export class GoalTracker {
   }
 }
 
-/** The nodes that the goal needs to be started. A pending replacement of another member holds up no change. */
+/**
+ * The replacement nodes that must be started before the goal can be reached. A command's goal does not wait for the
+ * pending replacement of another member, because that blocks no change.
+ */
 export function awaitedNodes(transfers: JsonObject, goal: Goal): string[] {
   if (goal.type === 'replace') return replacementsOf(transfers, goal.member).filter((name) => name === goal.replacement)
   return goal.type === 'rest' ? objectsAt(transfers, 'replacements').map((one) => textAt(one, 'with') ?? '?') : []
@@ -129,6 +135,7 @@ export function namesIn(transfers: JsonObject): string[] {
   return objectsAt(transfers, 'nodes').map((one) => textAt(one, 'node') ?? '?')
 }
 
+/** The members that did not report their progress to the node that was asked. */
 export function silentIn(transfers: JsonObject): string[] {
   const silent = objectsAt(transfers, 'nodes').filter((one) => (one.get('progress') ?? null) === null)
   return silent.map((one) => textAt(one, 'node') ?? '?')

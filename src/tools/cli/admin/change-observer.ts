@@ -1,5 +1,6 @@
-// Chooses the node that `--wait` asks about a membership change. That is the node at `--url`, unless the change takes it
-// out of the cluster: its silence could mean that it has left or that it has crashed, so the remaining members are asked.
+// Chooses the node that `--wait` asks about a membership change. Usually it is the node at `--url`. If the change takes
+// that node out of the cluster, the remaining members are asked, because its silence could mean either that it has left
+// or that it has crashed.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
@@ -15,7 +16,7 @@ import { type NodeFlags, withNode } from '../connection/node-command.ts'
 
 export type Observation =
   | { readonly type: 'transfers'; readonly transfers: JsonObject }
-  /** A node answers, but cannot tell yet, as while it starts. */
+  /** A node answers, but cannot report the transfers yet, for example because it is starting. */
   | { readonly type: 'not-ready' }
   | { readonly type: 'silent'; readonly error: CommandError }
 
@@ -48,7 +49,10 @@ export class ChangeObserver {
     this.#members = objectsAt(options.cluster, 'members')
   }
 
-  /** Throws if the node refuses the request, as it does when it belongs to another cluster by now. */
+  /**
+   * Asks one node after another for the transfers, until one reports them. Throws if the node at `--url` refuses the
+   * request, as it does if it now belongs to another cluster.
+   */
   async observe(): Promise<Observation> {
     const { node, departing } = this.#options
     const staying = this.#isAskedDeparting ? this.#members.filter((one) => !departing.includes(nameOf(one))) : []
@@ -88,7 +92,7 @@ export class ChangeObserver {
     if (hasOutageStatus(answer))
       return isFromNode(answer) ? { type: 'not-ready' } : { type: 'silent', error: failure(answer) }
     const transfers = expectJson(answer, 'nodes')
-    // A node that joins may be the only one that stays.
+    // Refresh the member list, because a joining node may be the only member that stays.
     const known = this.#members.map(nameOf)
     if (this.#isAskedDeparting && namesIn(transfers).some((name) => !known.includes(name))) {
       const cluster = await node.lookUp('/v1/cluster', 'members')
@@ -97,7 +101,10 @@ export class ChangeObserver {
     return { type: 'transfers', transfers }
   }
 
-  /** Null if the member does not answer. Its address may lead to a stranger from here, which must not get the token. */
+  /**
+   * Asks a member at its advertised address, and returns null if it does not answer. From this machine the address may
+   * lead to an unrelated server, so the token is sent only after the cluster's fingerprint has matched.
+   */
   async #askMember(member: JsonObject): Promise<Observation | null> {
     const { node, flags, io } = this.#options
     const memberFlags = { ...flags, ...addressOf(member, flags, node.origin) }

@@ -1,4 +1,4 @@
-// Prints the findings of a node's answer to `GET /v1/cluster` on stderr.
+// Prints the findings (problems and pending changes) in a node's answer to `GET /v1/cluster` on stderr.
 
 import { jsonObject, type JsonObject, numberAt, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
 import { type CommandIo, printStatus, styled } from '../terminal/command-io.ts'
@@ -32,7 +32,7 @@ export function printNotices(io: CommandIo, notices: readonly Notice[]): void {
   }
 }
 
-/** A node of a release up to 0.8.0 reports no findings. */
+/** Builds the notices from other fields, because a node of a release up to 0.8.0 reports no findings. */
 function noticesOfOlder(cluster: JsonObject): Notice[] {
   const change = cluster.get('change') ?? null
   const pending = [

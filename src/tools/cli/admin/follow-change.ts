@@ -12,10 +12,17 @@ import { formatAge, formatSize } from '../terminal/display.ts'
 import { startProgress } from '../terminal/progress.ts'
 
 const POLL_MS = 500
-/** A leaving member that returns may finish quickly, and must be seen to answer before it is gone. */
+/**
+ * The polling interval while a leaving member is unreachable. If that member returns, it may finish its handover
+ * quickly, and a poll must see it answer before it is gone.
+ */
 const STRANDED_POLL_MS = 100
+/** The wait fails after this many polls in a row that no node has answered. */
 const SILENT_MAX = 3
-/** The member that is asked may hear of a request later than the one that took it. */
+/**
+ * How long the goal must look missed before the wait fails. The member that is polled may hear of a request later than
+ * the member that received it.
+ */
 const SPREAD_MS = 5000
 
 export async function followChange(
@@ -108,7 +115,7 @@ function stateOf(
   return { fraction, text, isOver: !isInProgress && awaited.length + silent.length + open + leaving === 0 }
 }
 
-/** Empty while nothing arrives, and for a member that does not report its pace. */
+/** Describes a member's transfer rate and remaining time. Empty while no data arrives, or if it reports no rate. */
 function paceInWords(pace: JsonObject): string {
   const bytesPerSecond = numberAt(pace, 'bytesPerSecond') ?? 0
   if (bytesPerSecond === 0) return ''

@@ -25,13 +25,14 @@ interface Located extends Address {
 /** The member that gave this answer to `GET /v1/cluster`. */
 export function askedIn(cluster: JsonObject): JsonObject | undefined {
   const all = objectsAt(cluster, 'members')
-  // A leaving node reports its own status as `leaving`, not `self`. Only itself is just heard from without a link.
+  // A leaving node reports its own status as `leaving`, not `self`. It is recognized as the only member that has a
+  // heartbeat age of 0 and no link.
   const isSelf = (one: JsonObject): boolean =>
     numberAt(one, 'lastHeartbeatMs') === 0 && typeof one.get('linkEncrypted') !== 'boolean'
   return all.find((one) => textAt(one, 'status') === 'self') ?? all.find(isSelf)
 }
 
-/** `origin` is that of `--url`. */
+/** The URL at which to reach a member, and the name to accept in its certificate. `origin` is that of `--url`. */
 export function addressOf(member: JsonObject, flags: Pick<NodeFlags, 'tlsName'>, origin: string): Address {
   const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
   // Members advertise IP addresses, which a certificate for the cluster's name does not list.
@@ -47,7 +48,7 @@ export function locateMembers(
 ): Located[] {
   const processes = processesOf(cluster, askedIn(cluster))
   const names = named.length > 0 || processes.length < 2 ? named : processes
-  // The cluster would refuse only the last of them.
+  // Check this here, because the cluster would accept every leave request except the last.
   if (names.length > 1 && objectsAt(cluster, 'members').every((member) => names.includes(nameOf(member))))
     throw new CommandError('these are all the members, and one must stay to hold the data')
   return names.map((name) => {
@@ -57,7 +58,10 @@ export function locateMembers(
   })
 }
 
-/** A node's name also names its first member, so the user may have meant all of its processes. */
+/**
+ * Warns if a named member's node runs further processes. A node has the same name as its first member, so the user may
+ * have meant all of its processes.
+ */
 export function warnOfSiblings(io: CommandIo, cluster: JsonObject, named: readonly string[]): void {
   const firsts = named.filter((name) => name === nodeNameOf(name))
   const others = firsts

@@ -17,7 +17,10 @@ interface Reading {
   readonly count: (field: string) => number
 }
 
-/** The first two count from the start of the command, and the others are what remains at its end. */
+/**
+ * `scrubbedBytes` and `repaired` count from the start of the command. `unreadable` and `damagedFiles` are the damage
+ * that remains at its end.
+ */
 export type ScrubResult = Readonly<Record<'scrubbedBytes' | 'repaired' | 'unreadable' | 'damagedFiles', number>>
 
 export async function readValueStats(node: NodeClient): Promise<Reading> {
@@ -32,7 +35,7 @@ function hasNoFiles(count: Reading['count']): boolean {
   return count('onDisk') === 0 && count('damagedFiles') === 0
 }
 
-/** `before` is from before the repair was requested. */
+/** Polls until the requested scrub has finished. `before` is a reading from before the repair was requested. */
 export async function awaitScrub(node: NodeClient, io: CommandIo, before: Reading): Promise<ScrubResult> {
   const progress = await startProgress(io, node.isJson, false)
   const own = before.count('scrubsRequested') + 1

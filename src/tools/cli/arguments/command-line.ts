@@ -37,7 +37,10 @@ export function readCommandLine(program: Command, argv: readonly string[]): Comm
   return { words: withSwitchValues(argv, scanned), warnings: [...inapplicable(scanned), ...repeated(scanned)] }
 }
 
-/** Stops at a command without `--url`, because such a command has its own rules and may pass its arguments on. */
+/**
+ * Finds the command, the uses of its options and the number of its operands. The scan stops at a command without
+ * `--url`, because that command has its own rules and may pass its arguments on.
+ */
 function scan(program: Command, argv: readonly string[]): Scan {
   const uses: Use[] = []
   let command = program
@@ -63,8 +66,8 @@ function scan(program: Command, argv: readonly string[]): Scan {
 }
 
 /**
- * Arguments of a container replace the image's whole command, so they often lack `start`. Only the flag is shown, because
- * its value may be a secret.
+ * Refuses an unknown option that precedes any command. This is common in a container, where the arguments replace the
+ * image's whole command and so often lack `start`. Only the flag is shown, because its value may be a secret.
  */
 function refuseOptionWithoutCommand(program: Command, word: string, argv: readonly string[]): void {
   const flag = /^--[\w-]+/.exec(word)?.[0]
@@ -83,7 +86,10 @@ function findOption(command: Command, flag: string): Option | undefined {
   return [...command.options, ...(implied?.options ?? [])].find(({ long, short }) => long === flag || short === flag)
 }
 
-/** Returns undefined if commander's own error is good enough: it suggests top-level commands for typing errors. */
+/**
+ * Finds the subcommand that `word` names, or throws with a suggestion. Returns undefined if commander's own error is
+ * good enough: it suggests top-level commands for typing errors.
+ */
 function subcommand(parent: Command, word: string): Command | undefined {
   const names = parent.commands.map((one) => one.name())
   if (names.includes(word)) return parent.commands[names.indexOf(word)]
@@ -103,7 +109,8 @@ function subcommand(parent: Command, word: string): Command | undefined {
 }
 
 /**
- * A boolean after a switch is taken as the switch's value only if it cannot be one of the command's arguments. `delete`
+ * Rewrites each switch with a boolean value into a form that commander knows: `--sloppy=false` becomes `--no-sloppy`. A
+ * separate word after a switch is taken as its value only if it cannot be one of the command's arguments. `delete`
  * counts as taking one key, so that `--sloppy false` never deletes the key `false`.
  */
 function withSwitchValues(argv: readonly string[], { command, uses, operands }: Scan): string[] {
@@ -130,7 +137,10 @@ function withSwitchValues(argv: readonly string[], { command, uses, operands }: 
   return words.filter((word) => word !== null)
 }
 
-/** `--url`, `--proxy` and `--json` are accepted before any command's name. `start` prints errors in its settings as JSON. */
+/**
+ * Warns about `--url`, `--proxy` and `--json`, which are accepted before any command's name, if the command does not
+ * use them. `--json` does affect `start`, which then prints the errors in its settings as JSON.
+ */
 function inapplicable({ command, uses }: Scan): string[] {
   return uses
     .map(({ option }) => option.long ?? '')

@@ -1,6 +1,6 @@
 // Parses the seeds of a simulation, for `quorate simulate` and for the simulator's script.
 
-/** Limited because all results are kept in memory until the end. */
+/** The most seeds in one run. There is a limit because all results are kept in memory until the end. */
 export const SEEDS_MAX = 1_000_000
 export const MERGE_SEEDS_DEFAULT = '1..10'
 

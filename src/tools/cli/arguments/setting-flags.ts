@@ -63,7 +63,10 @@ export function addSettingFlags(command: Command): Command {
     )
 }
 
-/** The caller reports the doubts, because a node puts them in its log. Throws a CommandError that lists every violation. */
+/**
+ * Resolves the settings from the options, the environment and the config file. Throws a CommandError that lists every
+ * violation. The caller reports the doubts (warnings about valid but unlikely values), because a node logs them.
+ */
 export function configurationOf(command: Command, io: CommandIo): Configuration {
   const given = new Map<string, unknown>(Object.entries(command.opts()))
   const flags: Partial<Record<SettingName, string | boolean>> = {}
@@ -96,7 +99,7 @@ export function configurationOf(command: Command, io: CommandIo): Configuration 
   throw new UsageError(lines.join('\n'), nodeFlags(command).json ? { violations } : undefined)
 }
 
-/** A node whose paths are absolute can run in a directory that has been deleted. */
+/** Returns `/` if the working directory has been deleted. A node whose paths are absolute can still run then. */
 function workingDirectory(): string {
   try {
     return process.cwd()

@@ -10,9 +10,9 @@ import type { CommandIo } from '../terminal/command-io.ts'
 
 type Environment = CommandIo['env']
 
-/** Users expect these to prevent any change, also in a command that does not declare them. */
+/** Words that count as options even if the command does not declare them. Users expect them to prevent any change. */
 const ALWAYS_OPTIONS = ['--dry-run', '--help', '-h']
-/** These variables may come from npm's own configuration. */
+/** Options that are also settings of npm, so their `npm_config_*` variables may come from npm's own configuration. */
 const SETTINGS_OF_NPM = [
   'all',
   'dev',
@@ -27,7 +27,7 @@ const SETTINGS_OF_NPM = [
   'yes',
 ]
 
-/** Includes the options of its subcommands, and those that may precede its name. */
+/** The options of a command, including those of its subcommands and those that may precede its name. */
 function optionsOf(command: Command): Option[] {
   const global = command.parent?.options.filter(({ long }) => long !== '--version') ?? []
   return [...[command, ...command.commands].flatMap(({ options }) => options), ...global]
@@ -54,7 +54,10 @@ function lastFlagIn(word: string, find: (flag: string) => Option | undefined): s
   return rest
 }
 
-/** Applies only to this project's scripts, because another project's script may use such variables for itself. */
+/**
+ * Throws if npm has consumed one of the command's options. It checks only this project's npm scripts, because another
+ * project's script may use `npm_config_*` variables for itself.
+ */
 export function refuseOptionsKeptByNpm(command: Command, argv: readonly string[], env: Environment): void {
   const script = env['npm_lifecycle_event']
   if (env['npm_package_name'] !== 'quorate' || (script !== 'start' && script !== 'quorate')) return
@@ -72,7 +75,10 @@ export function refuseOptionsKeptByNpm(command: Command, argv: readonly string[]
   throw new UsageError(`error: npm has kept ${kept.long} for itself; put -- before the options: ${example}`)
 }
 
-/** For a parsed command that would change something. npm accepts any spelling of an option. */
+/**
+ * Throws if npm has consumed `--dry-run`, in any of the spellings that npm accepts. Call it for a parsed command that
+ * would change something.
+ */
 export function refuseDryRunKeptByNpm(env: Environment): void {
   const isKept = Object.entries(env).some(
     ([name, value]) => /^npm_config_dry[-_]?run$/i.test(name) && value && parseBoolean(value) !== false,

@@ -4,8 +4,8 @@ import type { Command } from 'commander'
 import { meantName } from '../../../support/config/suggestions.ts'
 
 /**
- * Commander repeats the words that it does not understand, as in `--secrte=…` or `--secret two words`. They may be a
- * secret.
+ * Removes the user's values from commander's errors. Commander repeats the words that it does not understand, as in
+ * `--secrte=…` or `--secret two words`, and they may be a secret.
  */
 export function hideValuesInUsageErrors(command: Command): Command {
   // An option before the command's name is reported by the parent.

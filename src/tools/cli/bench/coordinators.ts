@@ -12,7 +12,7 @@ import { LOOKUP_TIMEOUT_MS, NodeClient } from '../connection/node-client.ts'
 export interface Coordinators {
   /** One client for each member that answers, and at least one. The caller closes them. */
   readonly nodes: readonly NodeClient[]
-  /** The names of the other members. */
+  /** The names of the members for which no address works. */
   readonly unreached: readonly string[]
   readonly bucketSettings: JsonObject
 }
@@ -59,7 +59,11 @@ async function askSeed(origin: string, credentials: Credentials, bucket: string)
   return { origin, bucketSettings, cluster: await node.askJson('GET', '/v1/cluster', 'members', options) }
 }
 
-/** An advertised address may lead to a stranger from here, or lack the seed's TLS. Then it must not get the token. */
+/**
+ * Whether `member` is ready at `url`. It asks without the token, because from this machine an advertised address may
+ * lead to an unrelated server. If the seed uses TLS, the address must too, so that the token is never sent in plain
+ * text.
+ */
 async function isServing(member: string, url: string, credentials: Credentials, seed: Seed): Promise<boolean> {
   if (!URL.canParse(url) || (seed.origin.startsWith('https:') && !url.startsWith('https:'))) return false
   const { token: _, ...anonymous } = credentials

@@ -27,7 +27,7 @@ interface LoadFlags extends NodeFlags, Pick<KeyFlags, 'r' | 'w' | 'quiet'> {
 }
 
 const READ_FRACTION_DEFAULT = 0.5
-/** Under npm, one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
+/** Signals within this time count as one. Under npm, one Ctrl-C arrives twice: from the terminal, and from npm. */
 const SAME_SIGNAL_MS = 500
 
 const HELP = `
@@ -118,7 +118,7 @@ function shapeInWords({ concurrency, keys, valueBytes }: LoadShape): string {
   return `${counted(concurrency, 'client')}, ${counted(keys, 'key')} of ${counted(valueBytes, 'byte')}`
 }
 
-/** Closes `nodes` at the end. */
+/** Prepares, measures and cleans up a load, and then closes `nodes`. */
 async function runPhases<Result>(
   load: Load<Result>,
   nodes: readonly NodeClient[],

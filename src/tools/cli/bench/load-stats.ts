@@ -31,7 +31,7 @@ export class Recorder {
     if (['strict', 'linearizable'].includes(String(receiptOf(answer)?.['guarantee']))) this.#strict++
   }
 
-  /** The milliseconds of successful operations, or null if there were none. */
+  /** The latency percentiles of successful operations in milliseconds, or null if there were none. */
   latencies(): Latencies | null {
     const ms = (percentile: number): number => this.#microseconds.percentile(percentile) / 1000
     return this.succeeded === 0 ? null : { p50: ms(50), p95: ms(95), p99: ms(99), max: ms(100) }

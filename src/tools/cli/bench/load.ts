@@ -27,11 +27,11 @@ export interface Load<Result> {
 
 export interface Key {
   readonly path: string
-  /** Null while the key cannot have a value. */
+  /** The causal context for the key's next write. Null until a write may have stored a value. */
   context: string | null
 }
 
-/** Keeps a worker from spinning on a closed port. */
+/** The pause after a failed request. It keeps a worker from spinning on a closed port. */
 export const FAILURE_PAUSE_MS = 50
 /** The values expire this long after the measurement, in case the command is killed before it deletes them. */
 const TTL_MARGIN_SECONDS = 3600

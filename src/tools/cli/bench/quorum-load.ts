@@ -4,7 +4,8 @@
 // writer, and a key is given up after a write with an unknown outcome, which could still overwrite a later one. So the
 // round's write is the key's latest, and the read is stale exactly if it lacks that write.
 //
-// The pairs take short turns. In one long run each, the first would pay for cold code, and one for each checkpoint.
+// The pairs take short turns. If each had one long run, the first pair would be slowed by code that is not yet
+// optimized, and each checkpoint would slow only the pair that happened to be running.
 
 import { randomBytes, randomInt } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -65,9 +66,9 @@ const TURN_MS_MAX = 300
 const WARM_UP_MS_MAX = 2000
 /** A node answers within its own timeout of 5 s, unless it is frozen. */
 const ANSWER_TIMEOUT_MS = 8000
-/** The keys that a worker has given up beyond this many are left to expire. */
+/** The most given-up keys that a worker remembers for the clean-up. Further ones are left to expire. */
 const GIVEN_UP_MAX = 1000
-/** The round's number is metadata, so that values of any size, and each sibling, show it. */
+/** The header with the round's number. It is metadata, so that a value of any size, and each sibling, carries it. */
 const ROUND_HEADER = 'quorate-meta-round'
 
 interface Worker {
@@ -150,7 +151,7 @@ export class QuorumLoad implements Load<QuorumResult> {
     await Promise.all(this.#workers.map(work))
   }
 
-  /** Returns the outcome of the request that failed, or null. */
+  /** Writes a key and reads it back. Returns the outcome of the request that failed, or null if both succeeded. */
   async #playRound({ keys, givenUp }: Worker, pair: Pair): Promise<Outcome | null> {
     const round = String(++this.#rounds)
     const index = randomInt(keys.length)
@@ -174,7 +175,7 @@ export class QuorumLoad implements Load<QuorumResult> {
     }
     key.context = written.outcome.headers.get('quorate-context') ?? 'latest'
 
-    // With the context, the node would wait for the write.
+    // The read sends no context, because the node would then wait for the write, and no read could be stale.
     const headers = { 'quorate-r': pair.r }
     const read = await this.#send(this.#nodeOtherThan(writer), 'GET', key, pair.reads, { headers })
     if (!read.isSuccess) return read.outcome
@@ -182,7 +183,7 @@ export class QuorumLoad implements Load<QuorumResult> {
     return null
   }
 
-  /** A lone node is returned anyway. */
+  /** Picks a random node other than `excluded`, unless that is the only node. */
   #nodeOtherThan(excluded: NodeClient | null): NodeClient {
     const others = this.#nodes.length > 1 ? this.#nodes.filter((node) => node !== excluded) : this.#nodes
     return others[randomInt(others.length)] as NodeClient
@@ -209,7 +210,7 @@ export class QuorumLoad implements Load<QuorumResult> {
       if (!(error instanceof NoAnswerError)) throw error
       recorder.failed++
       if (this.#nodes.length > 2) this.#nodes = this.#nodes.filter((other) => other !== node)
-      // The message of a timeout names the key, which would make each one a reason of its own.
+      // Replace the message. A timeout's message names the key, so each timeout would be counted as a separate reason.
       return { isSuccess: false, outcome: new NoAnswerError(node.origin, `no answer from ${node.origin}`) }
     }
   }

@@ -1,4 +1,4 @@
-// What `quorate bench --quorums` prints: its table, and the circumstances that make the table say less.
+// What `quorate bench --quorums` prints: its table, and warnings about setups in which the results mean less.
 
 import { numberAt, textAt } from '../../command/json-object.ts'
 import { type CommandIo, print, warn } from '../terminal/command-io.ts'
@@ -7,7 +7,7 @@ import { type Cell, printTable } from '../terminal/display.ts'
 import type { Latencies } from './load-stats.ts'
 import type { NamedLevel, PairResult } from './quorum-load.ts'
 
-/** A key has no more replicas than the cluster has members. */
+/** The effective N: the bucket's `n`, or the number of members if that is lower. */
 export function replicasOf({ nodes, unreached, bucketSettings }: Coordinators): number {
   return Math.min(numberAt(bucketSettings, 'n') ?? Infinity, nodes.length + unreached.length)
 }
@@ -56,7 +56,10 @@ export async function printQuorums(io: CommandIo, quorums: readonly QuorumRow[],
   for (const line of conclusions(quorums)) await print(io, `${line}\n`)
 }
 
-/** A healthy cluster replicates faster than a client can read, so a count of 0 must not be taken for a guarantee. */
+/**
+ * The lines below the table. A healthy cluster replicates faster than a client can read, so they warn that a count of 0
+ * stale reads is no guarantee.
+ */
 function conclusions(quorums: readonly QuorumRow[]): string[] {
   const list = (rows: readonly QuorumRow[]): string => rows.map(({ r, w }) => `${r}/${w}`).join(', ') || 'none'
   const exposed = quorums.filter(({ canBeStale }) => canBeStale)

@@ -89,14 +89,18 @@ export function register(command: Command, io: CommandIo): void {
 async function showBucket(node: NodeClient, io: CommandIo, bucket: string): Promise<void> {
   const answer = await node.ask('GET', bucketPath(bucket))
   await showSettings(node, io, expectJson(answer, 'n', node.isJson))
-  // A node answers with the defaults for any name, also a mistyped one. Only its listing tells the two apart.
+  // A node answers with the defaults for any name, even a mistyped one. Only its listing shows whether the bucket is
+  // configured.
   const listing = await node.lookUp('/v1/buckets', 'buckets')
   if (listing === null || objectsAt(listing, 'buckets').some((one) => nameOf(one) === bucket)) return
   const defaults = `the bucket ${quote(bucket)} has no settings of its own, so these are the defaults`
   printStatus(io, `${defaults}; ${aboutFirstWrite(answer.headers.get('quorate-new-buckets'))}`)
 }
 
-/** `policy` is the node's `--new-buckets`, which it leaves out if that is `siblings`. */
+/**
+ * Says what the first write does to an unconfigured bucket. `policy` is the node's `--new-buckets`, which the node
+ * omits if it is `siblings`.
+ */
 function aboutFirstWrite(policy: string | undefined): string {
   if (policy === undefined) return '"quorate bucket --all" lists it if it holds keys'
   if (policy === 'refuse') return 'if it holds no keys, writes are refused until it is configured'
@@ -166,7 +170,9 @@ function showSettings(node: NodeClient, io: CommandIo, settings: JsonObject): Pr
   return printFacts(io, facts)
 }
 
-/** Adds `values` where it is `auto`. A node omits it then, and also if the values cannot move to disk. */
+/**
+ * Adds the setting `values` if it is `auto`. A node omits the setting both then and when values cannot move to disk.
+ */
 function withValues(settings: JsonObject): JsonObject {
   const all: BucketSettings = { ...DEFAULT_BUCKET, ...Object.fromEntries(settings) }
   return placeOfValues(all) === 'auto' ? new Map([...settings, ['values', 'auto']]) : settings

@@ -139,7 +139,7 @@ function splitPair(flag: string, pair: string): readonly [string, string] {
   return [name, value]
 }
 
-/** The node checks the range. */
+/** Parses a weight. The node checks its range. */
 function weightOf(flag: string, text: string): number {
   const weight = Number(unquote(text) || Number.NaN)
   if (Number.isFinite(weight)) return weight
@@ -161,7 +161,10 @@ async function refusalInWords(node: NodeClient, removed: readonly string[], repl
   return `${refused}; ${when}"quorate cluster leave ${running.join(' ')}" hands over the data first`
 }
 
-/** Removal skips the handover, so a member that still runs should leave instead. Throws if the user declines. */
+/**
+ * Warns, and asks the user, before a reachable member is removed. Removal skips the handover, so a member that still
+ * runs should leave instead. Throws if the user declines.
+ */
 async function confirmRemoval(
   cluster: JsonObject,
   io: CommandIo,
@@ -185,7 +188,7 @@ async function showStatus(io: CommandIo, cluster: JsonObject): Promise<void> {
   printNotices(io, noticesOf(cluster))
 }
 
-/** Says at once what is pending, and shows the members when that is done. */
+/** Implements `cluster --wait`: prints what is pending, waits until it has finished, and then shows the members. */
 async function showAtRest(context: Context): Promise<void> {
   const { node, io, cluster } = context
   const notices = node.isJson ? [] : noticesOf(cluster)
@@ -293,7 +296,10 @@ async function requestLeave(context: Context, named: readonly string[]): Promise
   return members.map(({ name }) => name)
 }
 
-/** Behind a load balancer, a request without a name may have reached another member than the one that was asked first. */
+/**
+ * The members that leave after a request that named none, according to the node's plan. Behind a load balancer, the
+ * request may have reached a different member from the one that answered with `cluster`.
+ */
 function leavingIn(plan: JsonObject, cluster: JsonObject): string[] {
   const asked = askedIn(cluster)
   const setOff = objectsAt(plan, 'setsOff').map((pending) => textAt(pending, 'member'))
@@ -319,7 +325,7 @@ async function change(
   return plan
 }
 
-/** Does nothing without `--wait`. */
+/** With `--wait`, waits until the goal is reached. */
 async function awaitGoal(context: Context, goal: Goal): Promise<void> {
   if (!isAwaited(context.command)) return
   await follow(context, goal)
@@ -327,7 +333,7 @@ async function awaitGoal(context: Context, goal: Goal): Promise<void> {
 }
 
 async function follow({ command, ...rest }: Context, goal: Goal, shownWarnings?: readonly string[]): Promise<void> {
-  // It loads the HTTP client, which `--help` does not need.
+  // Imported on demand, because the module loads the HTTP client, which `--help` does not need.
   const { followChange } = await import('../admin/follow-change.ts')
   await followChange({ ...rest, flags: nodeFlags(command) }, goal, shownWarnings)
 }

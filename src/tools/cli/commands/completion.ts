@@ -10,7 +10,7 @@ import { oneOf } from '../arguments/flag-values.ts'
 
 type Register = (command: Command, io: CommandIo) => void
 
-/** The catalogue loads this file, so it passes itself in instead of being imported. */
+/** The table of commands. `catalogue.ts` loads this file, so it passes the table in to avoid an import cycle. */
 type Catalogue = readonly {
   readonly name: string
   readonly summary: string
@@ -38,7 +38,7 @@ export function registerFor(catalogue: Catalogue): Register {
   }
 }
 
-/** The program that runs has loaded only this command, so the others are declared on a second one. */
+/** Builds a second commander program with all commands, because the running one has loaded only `completion`. */
 async function wholeProgram(catalogue: Catalogue, globalOptions: Command['options'], io: CommandIo): Promise<Command> {
   const program = new Command('quorate').enablePositionalOptions()
   for (const option of globalOptions) program.addOption(option)

@@ -1,4 +1,4 @@
-// `quorate delete`: deletes one key, several, or all with a prefix. Of a key, it deletes the versions that a context
+// `quorate delete`: deletes one key, several, or all with a prefix. It deletes the versions of a key that a context
 // covers or, by default, those that a read finds now.
 
 import { type Command, InvalidArgumentError } from 'commander'
@@ -38,7 +38,7 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-/** An unset shell variable makes the prefix empty. */
+/** Parses `--prefix`. An empty prefix is refused, because it may come from an unset shell variable. */
 function onePrefix(text: string, previous: string | undefined): string {
   if (previous !== undefined) throw new InvalidArgumentError('Give only one prefix.')
   if (text === '')

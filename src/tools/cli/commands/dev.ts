@@ -146,7 +146,10 @@ interface DevPlan extends ChildNodePlan {
   readonly hasData: boolean
 }
 
-/** The Sentinel ports that can be opened. Further processes need the ports up to the next node's for themselves. */
+/**
+ * The Sentinel ports that are free. With `--processes` there are none, because a node's further processes need the
+ * ports up to the next node's.
+ */
 async function sentinelPorts(ports: number[], startOptions: readonly string[], io: CommandIo): Promise<number[]> {
   if (Number(settingOf(startOptions, '--processes', io.env['QUORATE_PROCESSES']) ?? 1) !== 1) return []
   const wanted = ports.map((port) => port + SENTINEL_OFFSET).filter((port) => port <= PORT_MAX)
@@ -203,7 +206,8 @@ async function runCluster(
   io: CommandIo,
   flags: DevFlags,
 ): Promise<void> {
-  // A further member may be running already, if the user has added it with `quorate start`.
+  // Members beyond the requested or default number are not checked, because the user may have added one with `quorate
+  // start`, and it may still be running.
   const ports = nodePlans
     .slice(0, flags.nodes ?? NODES_DEFAULT)
     .flatMap((plan) => [plan.port, plan.port + 1, plan.port + 2])

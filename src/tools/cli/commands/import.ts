@@ -82,7 +82,10 @@ function refuseFlags(command: Command, flags: readonly string[], appliesTo: stri
   if (given) throw new UsageError(`--${given.name()} applies only to ${appliesTo}`)
 }
 
-/** npm forwards a signal that the terminal has delivered already, so a second one does not end the process. */
+/**
+ * Calls `listener` on SIGINT or SIGTERM, and ends the process if it still runs `INTERRUPT_MS_MAX` later. A second
+ * signal does not end it sooner, because npm forwards a signal that the terminal has already delivered.
+ */
 function onInterrupt(listener: () => void): Disposable {
   const stopListening = (): void => void process.off('SIGINT', onSignal).off('SIGTERM', onSignal)
   const onSignal = (signal: NodeJS.Signals): void => {
@@ -124,7 +127,7 @@ function clientCertificateOf({ sourceTlsCert, sourceTlsKey }: SourceFlags): Redi
   if (/BEGIN ENCRYPTED|Proc-Type: 4,ENCRYPTED/.test(key))
     throw new UsageError(`the private key in ${quote(keyPath)} is encrypted; decrypt it with "openssl pkey"`)
   try {
-    // OpenSSL notices a wrong key only if it has the type of the right one.
+    // Check the key explicitly, because OpenSSL notices a wrong key only if it is of the same type as the right one.
     if (new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) {
       createSecureContext({ cert, key })
       return { cert, key }

@@ -86,7 +86,8 @@ async function valueOf(
   if (file !== undefined) {
     if (argument !== undefined) throw new UsageError('give a value or --file, not both')
     const guessed = BY_EXTENSION.get(extname(file).toLowerCase()) ?? BINARY
-    // The file may be a pipe, and a synchronous read would keep process 1 from acting on a signal.
+    // The file may be a pipe. A synchronous read of it would block the signal listeners, without which PID 1 in a
+    // container cannot be stopped.
     const bytes = await readFile(file).catch((error: unknown) => Promise.reject(unreadableFile(file, error)))
     return { bytes, contentType: flags.contentType ?? guessed }
   }

@@ -65,7 +65,10 @@ interface Round {
   readonly skipped: readonly JsonObject[]
 }
 
-/** A request joins a round that is running, which may have passed some peers already. A second request covers those. */
+/**
+ * Runs an anti-entropy round. A request joins a round that is already running, which may have synced with some peers
+ * before the request. A second request then covers those peers.
+ */
 async function runRound(node: NodeClient): Promise<Round> {
   const startedAt = performance.now()
   const request = async (): Promise<Round> => {

@@ -75,7 +75,8 @@ export function register(command: Command, io: CommandIo): void {
         node = await explained(
           composeNode({ settings: own, doubts }, packageVersion(), outputs.stderr, orders?.shared ?? null),
         )
-        // Changing a flag invalidates the precompiled code of Node's own modules, so those are loaded first.
+        // Changing a V8 flag invalidates the precompiled code of Node's own modules, so the flags change only after
+        // those modules have loaded.
         tuneEngine()
         await runNode(node, own, io, outputs, stopRequests(io, withParent || orders !== null), orders ? report : null)
       } finally {
@@ -100,7 +101,7 @@ function stopRequests(io: CommandIo, withParent: boolean): StopRequests {
   const { promise, resolve } = Promise.withResolvers<string>()
   const onSignal = (signal: NodeJS.Signals): void => resolve(signal)
   process.on('SIGTERM', onSignal).on('SIGINT', onSignal)
-  // This listener stays, because both the shell and the kernel may report that the terminal has closed.
+  // This listener is never removed, because both the shell and the kernel may report that the terminal has closed.
   if (io.stdout.isTTY) process.on('SIGHUP', onSignal)
   const unwatch = onNpmGone(io.env, () => resolve('npm is gone'))
   const onParentGone = (): void => resolve('its parent is gone')
@@ -152,7 +153,7 @@ async function runNode(
     if (!finished) {
       const late = `${settings.name}: some requests did not finish within ${settings.drainMs} ms`
       stderr.write(`${styled(io.stderr, 'yellow', late + causeOfDelay(node))}\n`)
-      // An exit at the deadline would lose what only the memory has.
+      // Wait beyond the deadline while the node rewrites missing files, because their data exists only in memory.
       while (node.isRewritingFiles()) await explained(Promise.race([deadline(REWRITE_POLL_MS), broken.promise]))
     }
   } catch (error) {

@@ -87,7 +87,7 @@ async function create(flags: TokenFlags & { name: string; scope: string[] }, io:
     else await print(io, `${token}\n`)
     await io.result.flush()
   } catch (error) {
-    // Nobody has the token, and its name would keep the command from being run again.
+    // The token could not be printed, so nobody has it. Remove it, or its name would block a second attempt.
     const outcome = await remove(name, path).then(
       () => `the token ${name} was not created`,
       () => `the token ${name} is stored but lost, so revoke it`,

@@ -74,14 +74,15 @@ async function watch(bucket: string, key: string | undefined, flags: WatchFlags,
       printed = cursor
       if (left <= 0) return
     }
-    // A script that waits for a number of changes must not take an interruption for them.
+    // With `--limit`, an interruption fails, so that a script does not conclude that all changes have arrived.
     if (flags.limit !== undefined && interrupted.signal.aborted)
       throw new CommandError('', statusOfSignal(interrupted.signal.reason as NodeJS.Signals))
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     const { code, message, problem, status = 400 } = error
     const json = flags.json ? (problem ?? { code, detail: message }) : undefined
-    // After the first page the cursor is the cluster's own, which only a cluster that has replaced it would refuse.
+    // A 400 is a usage error only on the first page. Later cursors come from the cluster itself, and are refused only
+    // if another cluster has taken its place.
     const isUsage = error instanceof InvalidRequestError && status === 400 && printed === undefined
     throw new CommandError(escapeText(`${code}: ${message}`), isUsage ? EXIT.usage : EXIT.failed, json)
   } finally {

@@ -116,7 +116,10 @@ function offerForPlaceholder(name: string): Offer {
   return name === 'command' ? { type: 'programs' } : NOTHING
 }
 
-/** A menu has one line for each entry. The cut also drops the defaults, some of which depend on the machine. */
+/**
+ * Shortens a description to its first clause, because a completion menu has one line for each entry. That also drops
+ * the defaults, some of which depend on the machine.
+ */
 function summaryOf(description: string): string {
   return description.split(/; | \(default| \[QUORATE_/, 1)[0] ?? ''
 }

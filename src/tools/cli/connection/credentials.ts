@@ -17,7 +17,7 @@ export interface CredentialFlags {
   readonly proxy?: string | undefined
 }
 
-/** A path, or the certificates themselves. */
+/** The value of `--tls-ca` or its variable, which is a path or the certificates themselves. Null if there is none. */
 export function caOf(flags: CredentialFlags, io: CommandIo): string | null {
   return (flags.tlsCa ?? variableOf('QUORATE_TLS_CA', io)) || null
 }
@@ -35,7 +35,10 @@ export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credential
   }
 }
 
-/** Empty if there is none. An empty `--token` overrides the variables too. */
+/**
+ * The token from `--token`, QUORATE_TOKEN or QUORATE_TOKEN_FILE, in that order, or an empty string if there is none.
+ * Even an empty `--token` overrides the variables.
+ */
 function tokenOf(flags: CredentialFlags, io: CommandIo): NonNullable<Credentials['token']> {
   const token = (flags.token ?? variableOf('QUORATE_TOKEN', io)).trim()
   if (!/^[\x21-\x7e]*$/.test(token)) {

@@ -1,5 +1,5 @@
-// One node, or the whole cluster, as the commands see it. To one node `quorate/client` sends each request once, and this
-// file turns its errors into the command line's diagnosis of a wrong address.
+// The clients through which commands reach one node or the whole cluster. Both wrap `quorate/client`. `NodeClient`
+// sends each request once, without retries, and turns connection errors into advice about a wrong address.
 
 import { createUncheckedClient } from '../../../clients/client/client.ts'
 import { type Client, type Method, QuorateError } from '../../../clients/client/index.ts'

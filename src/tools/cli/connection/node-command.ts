@@ -80,7 +80,10 @@ export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: N
   }
 }
 
-/** A client of the whole cluster. It would keep retrying a wrong address, so one plain request reports that first. */
+/**
+ * Opens a client of the whole cluster. That client would keep retrying a wrong address, so if only one address is
+ * given, a plain request checks it first.
+ */
 export async function clientFor(bucket: string, flags: NodeFlags, io: CommandIo): Promise<ClusterClient> {
   const origins = originsOf(flags, io)
   if (origins.length === 1)

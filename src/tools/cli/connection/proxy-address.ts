@@ -5,7 +5,7 @@ import type { HttpProxy } from '../../command/credentials.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { unquote } from '../../../support/config/units.ts'
 
-/** `source` is the flag or the variable. */
+/** Parses the URL of a proxy. `source` names the flag or the variable, for error messages. */
 export function proxyOf(given: string, source: string): HttpProxy {
   const text = unquote(given)
   const refuse = (advice: string): UsageError => new UsageError(`${source} is not the URL of a proxy: ${advice}`)
@@ -22,7 +22,10 @@ export function proxyOf(given: string, source: string): HttpProxy {
   return { origin, authorization: `Basic ${Buffer.from(pair).toString('base64')}` }
 }
 
-/** For messages that repeat a word of the command line, such as a misspelled `--proxy=URL`. */
+/**
+ * Removes user names and passwords from the URLs in `text`. It is for messages that repeat a word of the command line,
+ * such as a misspelled `--proxy=URL`.
+ */
 export function withoutUrlCredentials(text: string): string {
   const afterScheme = /(?<=:\/\/)\S*@/g
   const withoutScheme = /[^\s'"=/:]+:(?!\/\/)\S*@/g

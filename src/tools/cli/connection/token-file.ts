@@ -18,10 +18,15 @@ const REREAD = { attempts: 20, pauseMs: 100 }
 
 type Reading = { readonly token: string } | { readonly problem: string }
 
-/** By path. A pipe can be read only once, and a command may open several clients. */
+/**
+ * The tokens that were read from pipes, by path. A pipe can be read only once, and a command may open several clients.
+ */
 const pipedTokens = new Map<string, string>()
 
-/** Throws if the file has no token now. If it has none later, `warn` gets the reason and the last token stays in use. */
+/**
+ * Returns a function that reads the token from the file again. Throws if the file has no token now. If it has none
+ * later, `warn` gets the reason and the last token stays in use.
+ */
 export function tokenFromFile(path: string, warn: (line: string) => void): NonNullable<Credentials['token']> {
   if (looksLikeToken(path.trim()))
     throw new UsageError('QUORATE_TOKEN_FILE must name a file; the token itself belongs in QUORATE_TOKEN')
@@ -36,7 +41,10 @@ export function tokenFromFile(path: string, warn: (line: string) => void): NonNu
   }
 }
 
-/** The beginning of a token looks like a token, so another than `current` counts only once two reads in a row agree. */
+/**
+ * Reads the file's token. A partly written token looks valid, so a token that differs from `current` is accepted only
+ * once two reads in a row agree.
+ */
 async function readUntilSame(path: string, current: string): Promise<Reading> {
   let before: Reading = { token: current }
   for (let attempt = 0; attempt < REREAD.attempts; attempt++) {

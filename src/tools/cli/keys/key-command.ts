@@ -41,7 +41,7 @@ export function addKeyFlags(command: Command, keyArgument = '<key>'): Command {
     .option('-q, --quiet', 'do not print the version, context and receipt to stderr')
 }
 
-/** The values are structured fields (RFC 9651). */
+/** The request headers for the options. Their values are structured fields (RFC 9651). */
 export function keyHeaders(flags: KeyFlags): Record<string, string | undefined> {
   return {
     'quorate-r': flags.r?.toString(),

@@ -27,7 +27,7 @@ export function printAnswer(io: CommandIo, answer: Answer, flags: { readonly qui
   for (const entry of splitList(answer.headers.get('quorate-explain') ?? '')) printLabelled(io, 'replica ', entry)
 }
 
-/** The same metadata, for `--json`. */
+/** The metadata of a response as an object, for `--json`. */
 export function answerFacts(answer: Answer): Record<string, unknown> {
   const header = (name: string): string | undefined => answer.headers.get(name)
   const siblings = header('quorate-siblings')

@@ -41,7 +41,7 @@ export async function deletePrefix(name: string, prefix: string, flags: PrefixFl
     if (expected > 0 && !(await confirm(io, `Delete ${keys(expected)}? This cannot be undone.`)))
       throw new CommandError('nothing was deleted')
   }
-  // The count leaves out a cache's negative entries, which need no question.
+  // The count omits a cache's negative entries. So a cache's deletion runs even if the count is 0, without a question.
   const hasNothing = expected === 0 && !(await cluster.client.bucketSettings(name)).eviction
   const deleted = hasNothing ? 0 : await runPages(bucket, prefix, flags, io, expected || null)
   if (json) await printJson(io, { bucket: name, prefix, deleted, dryRun })
@@ -52,7 +52,10 @@ export async function deletePrefix(name: string, prefix: string, flags: PrefixFl
   await warnOfUnknownBucket(name, cluster.client, io)
 }
 
-/** A node takes any name for that of an empty bucket, so only its listing reveals a mistyped one. */
+/**
+ * Warns if the bucket is unknown. A node treats any unknown name as an empty bucket, so only its listing reveals a
+ * mistyped name.
+ */
 async function warnOfUnknownBucket(name: string, client: Client, io: CommandIo): Promise<void> {
   const response = await client.request('GET', '/v1/buckets?all=true', { timeout: LOOKUP_TIMEOUT_MS }).catch(() => null)
   if (response?.status !== 200) return
@@ -64,7 +67,10 @@ async function warnOfUnknownBucket(name: string, client: Client, io: CommandIo):
   warn(io, `the bucket ${quote(name)} is unknown: it is not configured and holds no keys; ${advice}`)
 }
 
-/** `expected` is the number of keys, if they have been counted. */
+/**
+ * Deletes the keys, or only counts them with `dryRun`, and returns their number. `expected` is the result of an earlier
+ * count, if there was one.
+ */
 async function runPages(
   bucket: Bucket<unknown>,
   prefix: string,

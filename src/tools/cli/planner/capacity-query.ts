@@ -239,7 +239,7 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
     },
     machine: { memoryBytes: flags.memory, diskBytes: flags.disk ?? null, networkBytesPerSecond: flags.network / 8 },
     months: flags.months,
-    // With only two zones, one holds at least half of the replicas, so losing z zones safely takes 2z + 1.
+    // The zones that survive must hold a majority of the replicas, so tolerating the loss of z zones takes 2z + 1.
     zones: flags.zones ?? (flags.loseZones === 0 ? 1 : 2 * flags.loseZones + 1),
     copies: flags.n ?? null,
     nodes: flags.nodes ?? null,

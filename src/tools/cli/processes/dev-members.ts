@@ -18,7 +18,10 @@ export function devNodeName(index: number): string {
   return `node-${index}`
 }
 
-/** `count` is the value of `--nodes`. */
+/**
+ * The indexes of the nodes to start. `count` is the value of `--nodes`. Without it, the default nodes start, and any
+ * further ones that have data in the folder.
+ */
 export function indexesToStart(folder: string, count: number | undefined): number[] {
   if (count !== undefined) return INDEXES.slice(0, count)
   return INDEXES.filter((index) => index < NODES_DEFAULT || hasData(join(folder, devNodeName(index))))
@@ -44,7 +47,7 @@ export function checkAbsentMembers(summary: RingSummary, { started, count, folde
   const effect = keepsQuorums ? 'every key still has a quorum' : 'some keys have no quorum'
   const finding = `the cluster in ${folder} has ${members.size} nodes; without ${named([...absent])}, ${effect}`
   const needed = INDEXES.findLastIndex((index) => absent.has(devNodeName(index))) + 1
-  // The user starts the members that keep their data elsewhere.
+  // Advise `quorate start` if `--nodes` is not the cause, as for a member that keeps its data elsewhere.
   if (count === undefined || needed === 0) return `${finding}. Start what is missing with "quorate start"`
   if (keepsQuorums) return `${finding}. To start them all, use --nodes ${needed}`
   throw new CommandError(

@@ -8,7 +8,7 @@ const GRACE_MS = 125
 
 let isDiskHung: (() => boolean) | null = null
 
-/** Takes effect only in `finishProcess`, because the command's exit status is not known before. */
+/** Asks `finishProcess` to force the exit. It cannot happen earlier, because the exit status is not yet known. */
 export function requestForcedExit(isWaitingForDisk: () => boolean): void {
   isDiskHung = isWaitingForDisk
 }

@@ -68,7 +68,7 @@ export class GuardedCommand {
     await this.#stopping
   }
 
-  /** Returns whether any process was left to receive it. */
+  /** Sends a signal to the command, or to its process group. Returns whether any process was left to receive it. */
   #send(signal: NodeJS.Signals | 0): boolean {
     const child = this.#child
     if (child?.pid === undefined) return false

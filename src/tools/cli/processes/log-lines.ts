@@ -3,7 +3,7 @@
 
 import type { Readable } from 'node:stream'
 
-/** A line has no line feed, and the last one need not end with one. */
+/** Calls `onLine` with each line, without its line feed. A last line that lacks one is passed on too. */
 export function onLines(stream: Readable, onLine: (line: string) => void): void {
   let rest = ''
   stream.setEncoding('utf8').on('data', (text: string) => {

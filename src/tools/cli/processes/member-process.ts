@@ -1,5 +1,6 @@
-// One run of a supervised member, and what it and the supervisor tell each other over their IPC channel. The settings
-// travel there too, so that no secret shows in the list of processes. The member exits when the channel closes.
+// Spawns the process of a supervised member, and defines the messages between it and the supervisor on their IPC
+// channel. The member gets its settings (its orders) over that channel, so that no secret shows in the list of
+// processes. It exits when the channel closes.
 
 import { spawn } from 'node:child_process'
 import { extname } from 'node:path'
@@ -12,23 +13,27 @@ import type { CommandIo } from '../terminal/command-io.ts'
 import { onLines } from './log-lines.ts'
 import { serverEnvironment, serverFlags } from '../startup/runtime.ts'
 
+/** How a member uses the client port on which all processes of its node listen. */
 export interface SharedPorts {
   readonly httpPort: number
   /**
-   * Whether to listen before the member serves, for liveness probes. Otherwise it leaves the clients to the other
-   * members until then.
+   * Whether to listen on the shared port before the member is ready, so that liveness probes succeed. Otherwise the
+   * other members take all clients until then.
    */
   readonly listensAtOnce: boolean
 }
 
 export interface MemberOrders {
   readonly settings: Settings
-  /** Only the first member gets them, so that they are reported once for the node. */
+  /** Warnings about the settings. Only the first member gets them, so that they are logged once for the node. */
   readonly doubts: readonly Doubt[]
   readonly shared: SharedPorts
 }
 
-/** `loaded` asks for the orders. A member must not be restarted after it has `left` the cluster. */
+/**
+ * What a member tells its supervisor. `loaded` asks for the orders, and `ready` means that it serves requests. A member
+ * must not be restarted after it has `left` the cluster.
+ */
 export type MemberReport = 'loaded' | 'ready' | 'left'
 
 /** If this variable is set, a node sends its ring summary to its parent once it is ready. A supervisor passes it on. */

@@ -1,5 +1,6 @@
 // Turns the settings of a node into those of its processes: how many there are, and each one's name, directory, ports
-// and share of the budgets. The first process is the member that the node was when it ran alone.
+// and share of the budgets. The first process keeps the node's name and directory, so it is the same member as when the
+// node runs as a single process.
 
 import { existsSync, globSync, readdirSync, statSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -13,7 +14,7 @@ import { choosePort, explainingListen } from '../../../server/io/listen-address.
 import { nodeAddresses } from '../startup/listen-addresses.ts'
 
 export interface HostPlan {
-  /** The HTTP port on which all processes accept clients. Each has another one in its settings. */
+  /** The HTTP port on which all processes accept clients. Each process also has a port of its own, in its settings. */
   readonly sharedPort: number
   readonly members: readonly MemberPlan[]
 }
@@ -35,7 +36,10 @@ const SHARE_BYTES_MIN = { memoryBytesMax: MIB, diskBytesMax: 8 * MIB } as const
 const WEIGHT_MIN = 0.01
 const PORT_MAX = 65_535
 
-/** Throws `config` if the number is too low for the members in the data directory, which would be missed. */
+/**
+ * The number of processes to run. Throws a `config` error if `--processes` is so low that a member with data in the
+ * directory would not be started.
+ */
 export function processCount({ processes, memoryBytesMax, name, data }: Settings): number {
   const stored = storedProcesses(data)
   // Only Linux spreads the connections to one port over several processes.
@@ -71,12 +75,15 @@ export function storedBytes(directory: string): number {
   )
 }
 
-/** A member that has lost its manifest still has data. */
+/** Whether the directory holds a member's data. Any data file counts, because the manifest may have been lost. */
 export function hasData(directory: string | null): boolean {
   return directory !== null && globSync(['manifest', '{log,checkpoint,values}-[0-9]*'], { cwd: directory }).length > 0
 }
 
-/** The directories that still hold the files of processes that have left. The settings are those of one member. */
+/**
+ * The directories that still hold the files of processes that have left the cluster. It takes the settings of one
+ * member, and returns nothing unless that member reports for the node.
+ */
 export function abandonedDirectories({ name, data }: Settings): string[] {
   if (data === null) return []
   const isFirst = name === nodeNameOf(name)
@@ -133,7 +140,7 @@ export async function planHost(node: Settings, count: number): Promise<HostPlan>
       sentinelPort,
       advertise: node.advertise === null ? null : peerAddress,
       data: node.data === null ? null : directoryOf(node.data, number),
-      // Only first processes form a cluster, so that --expect counts hosts. The others join it.
+      // Only the first process of each node forms a cluster, so that --expect counts hosts. The others join it.
       ...(number > 1 && { expect: null, join: [peers.advertised, ...node.join] }),
       weight: Math.max(WEIGHT_MIN, node.weight / count),
       memoryBytesMax: share('memoryBytesMax', node.memoryBytesMax),

@@ -1,7 +1,7 @@
-// Corrects what signals do by default: under nohup, and in a command that runs as process 1, as in a container.
+// Corrects what signals do by default: under nohup, and in a command that runs as PID 1, as in a container.
 //
-// The kernel never ends process 1 for a signal that it does not handle. So a listener takes the place of the default
-// action: it ends the process unless the command is listening too, and commands need not know their process id.
+// The kernel never ends PID 1 for a signal that it does not handle. So a listener takes the place of the default
+// action: it ends the process unless the command is listening too. Commands therefore need not know their process id.
 
 import { readFileSync } from 'node:fs'
 import { constants } from 'node:os'
@@ -11,7 +11,10 @@ const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
 function ignore(): void {}
 
-/** Node undoes what nohup has set, so only the output shows whether this process belongs to a terminal. */
+/**
+ * Ignores SIGHUP unless stdout is a terminal. Node resets the signal that nohup has set to be ignored, so only stdout
+ * shows whether this process belongs to a terminal.
+ */
 export function ignoreHangUpUnlessOnTerminal(): void {
   if (!isatty(1)) process.on('SIGHUP', ignore)
 }
@@ -28,7 +31,10 @@ export function environmentForScripts(): NodeJS.ProcessEnv {
   return { ...env, NODE_OPTIONS: `${env['NODE_OPTIONS'] ?? ''} ${preload}` }
 }
 
-/** Call this before the command listens, so that a listener that it adds with `once` is still counted. */
+/**
+ * Makes PID 1 exit on a SIGINT or SIGTERM that the command does not listen for. Call it before the command adds its
+ * listeners, so that one that is added with `once` is still counted.
+ */
 export function exitOnUnhandledStop(): void {
   if (process.pid !== 1) return
   exitIfStopWasMissed()
@@ -40,8 +46,9 @@ export function exitOnUnhandledStop(): void {
 }
 
 /**
- * Acts on a signal that arrived before any listener. Node starts with a handler for each of the two that runs only
- * once, so a signal that is no longer caught has been delivered. If neither is caught, there may have been no handlers.
+ * Exits if PID 1 received SIGINT or SIGTERM before it had any listener. Node starts with a one-shot handler for each of
+ * the two, so a signal that is no longer caught has been delivered. If neither is caught, the handlers may never have
+ * been installed, and the process keeps running.
  */
 export function exitIfStopWasMissed(): void {
   if (process.pid !== 1) return
@@ -50,7 +57,7 @@ export function exitIfStopWasMissed(): void {
   if (missed !== undefined && other === undefined) exitAtOnce(statusOfSignal(missed))
 }
 
-/** A mask of the first 16 signals, or 0 on a system that does not tell. */
+/** A bit mask of the signals from 1 to 16 that this process has handlers for, or 0 on a system without `/proc`. */
 function caughtSignals(): number {
   try {
     const mask = /^SigCgt:.*(\w{4})$/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1]
@@ -60,12 +67,15 @@ function caughtSignals(): number {
   }
 }
 
-/** The exit status that a shell reports. */
+/** The exit status that a shell reports for a process that this signal has ended. */
 export function statusOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal]
 }
 
-/** `process.exit` waits for the thread pool, where a pipe or a hung disk can block for ever. An exec ends all threads. */
+/**
+ * Exits even if a thread is blocked. `process.exit` waits for the thread pool, where a pipe or a hung disk can block
+ * for ever. An exec ends all threads, so this process replaces itself with one that only exits.
+ */
 export function exitAtOnce(status: number): void {
   const { execPath, env } = process
   try {

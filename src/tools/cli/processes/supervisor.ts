@@ -2,8 +2,7 @@
 // members, merges their logs, restarts one that dies, and stops them all on a signal.
 //
 // A member that fails before it has ever served has wrong settings or data, so the whole node stops, as a single
-// process would. Later failures concern one member only, and the others go on serving. The exception is a member whose
-// files have gone from its directory: restarted, it would serve from an empty or a foreign one.
+// process would. Later failures concern one member only, and the others go on serving.
 
 import { existsSync } from 'node:fs'
 import { rename, rm, writeFile } from 'node:fs/promises'
@@ -59,7 +58,10 @@ export async function supervise(
   await supervisor.run()
 }
 
-/** The members' way of binding would silently share a port with another node of the same user. */
+/**
+ * Checks that no other process listens on the node's ports. Members bind the shared ports with SO_REUSEPORT, so they
+ * would silently share them with another node of the same user.
+ */
 async function requireFreePorts({ host, peerHost }: Settings, { sharedPort, members }: HostPlan): Promise<void> {
   const clients = { host, hostFlag: '--host', portFlag: '--port' }
   await requireFreePort({ ...clients, port: sharedPort })
@@ -153,7 +155,8 @@ class Supervisor {
     const report = (what: MemberReport): void => {
       if (what === 'left') return void (hasLeft = true)
       this.#serving.add(member)
-      // A member that serves despite this mark has joined again, after its files were deleted.
+      // Remove the marker file of a departure. A member that serves despite it has joined again, after its files were
+      // deleted.
       if (settings.data !== null) void rm(join(settings.data, FIRST_HAS_LEFT), { force: true }).catch(() => {})
       if (isFirst) this.#firstReady.resolve()
       if (!this.#hasServed.has(member) && this.#hasServed.add(member).size === plan.members.length) onReady()
@@ -171,8 +174,8 @@ class Supervisor {
 }
 
 /**
- * Frees the directory of a member that has left, so that the node can start with fewer processes, or the member join
- * anew. The first member's directory holds those of the others, so it only gets a mark.
+ * Renames the directory of a member that has left, so that the node can start with fewer processes, or the member can
+ * join anew. The first member's directory contains those of the others, so it only gets a marker file.
  */
 async function noteDeparture({ name, data }: Settings, logger: Logger): Promise<void> {
   if (data === null) return

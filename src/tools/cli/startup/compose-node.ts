@@ -62,7 +62,7 @@ export interface ComposedNode {
   ringSummary(): RingSummary
   /** Whether changes are waiting for disk space. A drain cannot finish while they are. */
   isWaitingForSpace(): boolean
-  /** Whether the disk owes an answer, as a hung one does. */
+  /** Whether a disk operation is taking long, as on a hung disk. */
   isWaitingForDisk(): boolean
   /** Whether the node is writing missing files again, to a disk that answers. */
   isRewritingFiles(): boolean
@@ -90,7 +90,7 @@ export async function composeNode(
   shared: SharedPorts | null,
 ): Promise<ComposedNode> {
   const { logger } = await openLog(settings, log)
-  // These come first, because one of them may explain why the start fails.
+  // Warnings about the settings come first, because one of them may explain why the start fails.
   for (const doubt of doubts) logger.warn({}, warningOf(doubt))
   onBug((bug) => handleBug(logger, bug))
   const tracer = openTelemetryTracer(version)
@@ -116,8 +116,8 @@ export async function composeNode(
     security = await loadSecurity(settings, logger)
     const { access, certificate } = security
     const traffic = new TrafficMeter()
-    // A node without the Redis port runs the programs of the others.
     const random = new OsRandom()
+    // Even a node without a Redis port runs the Redis scripts and commands (programs) that other members send to it.
     const programs = new RedisPrograms(
       settings.valueBytesMax,
       (request) => node.askAboutScript(request),
@@ -170,8 +170,8 @@ export async function composeNode(
     // fail.
     const { host, port, advertisedHost } = clients
     const limits = { valueBytesMax: settings.valueBytesMax, connectionsMax: budget.clientConnectionsMax }
-    // Beyond loopback any name is allowed until the operator lists some, and the advertised host must not start such a
-    // list.
+    // Beyond loopback, any Host header is accepted until the operator sets --allowed-hosts. A list that is not empty
+    // turns the check on, so the advertised host is added only if the check is on anyway.
     const isRestricted = clients.isLoopback || settings.allowedHosts.length > 0
     const allowedHosts = isRestricted ? [advertisedHost, ...settings.allowedHosts] : []
     const tls = certificate && { certificate, allowsPlainHttp: settings.allowPlainHttp }
@@ -228,7 +228,7 @@ export async function composeNode(
         const closingMs = Math.min(CLOSING_MS, deadlineMs / 2)
         const requestsEndAt = performance.now() + deadlineMs - closingMs
         node.lifecycle.finish()
-        // The Sentinel port stays open meanwhile, and names another member.
+        // The Sentinel port stays open during the drain, and directs its clients to another member.
         const finished = await Promise.all([
           http.finish(deadlineMs - closingMs),
           redis?.data.finish(deadlineMs - closingMs),
@@ -289,7 +289,10 @@ function handleBug(logger: Logger, bug: unknown): void {
   process.exit(EXIT.failed)
 }
 
-/** Giving a cluster its first secret is a rotation away from the empty one, which stands for having none. */
+/**
+ * The secrets that the node accepts, of which the first signs. The empty string stands for having no secret, so giving
+ * a cluster its first secret is an ordinary rotation away from the empty one.
+ */
 function secretsOf({ secret, secretRollout }: Settings): readonly string[] {
   if (secretRollout === 'off') return secret
   return secretRollout === 'accept' ? ['', ...secret] : [...secret, '']

@@ -1,5 +1,5 @@
-// The default data directory is named after the host, so a host that was renamed starts empty beside its data. The node
-// only warns of that, because the other directory may as well belong to another node.
+// The default data directory is named after the host, so after the host is renamed, the node starts with an empty
+// directory next to its old one. The node only warns of that, because the other directory may belong to another node.
 
 import { readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -1,4 +1,4 @@
-// V8 controls: flags that are set before a node or a transfer starts, the pace of garbage collections, and a forced one.
+// Controls V8: sets flags before a node or a transfer starts, paces garbage collections, and forces one on request.
 
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -25,7 +25,10 @@ export function tuneEngine(): void {
  * allowed growth, within these bounds.
  */
 const YOUNG_BUFFERS = { share: 1 / 4, mibMin: 4, mibMax: 16 }
-/** Below `min` nothing is gained over the growth that V8 chooses. By itself, V8 chooses up to 300%. */
+/**
+ * Bounds on the heap's growth between major collections. Below `min`, nothing is gained over the growth that V8 chooses
+ * by itself, which is up to 300%.
+ */
 const GROWTH_PERCENT = { min: 25, max: 200 }
 const MIB = 1 << 20
 
@@ -34,7 +37,7 @@ const HAS_YOUNG_BUFFERS_FLAG = Number.parseInt(process.versions.v8, 10) < 14
 const POLL_MS = { min: 2, max: 128 }
 
 interface GarbageLimits {
-  /** With 0, V8 chooses. */
+  /** How much the heap may grow between major collections. With 0, V8 chooses. */
   readonly growthPercent: number
   readonly youngBuffersMib: number
 }
@@ -97,8 +100,8 @@ function collect(options: object): void {
 }
 
 /**
- * For a command that streams records. V8 lets the heap of a long run grow to twice that of a short one, although the
- * live data is the same. Keeping it small costs about 15 µs per record.
+ * Limits the growth of the heap, for a command that streams records. V8 lets the heap of a long run grow to twice that
+ * of a short one, although the live data is the same. Keeping it small costs about 15 µs per record.
  */
 export function keepHeapSmall(): void {
   setFlagsFromString('--semi-space-growth-factor=1')

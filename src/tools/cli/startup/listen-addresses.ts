@@ -16,12 +16,12 @@ import {
 import { ownAddress } from '../../../server/io/own-address.ts'
 
 export interface Endpoint extends ListenAddress {
-  /** `host:port`. */
+  /** The address that the node listens on, as `host:port`. */
   readonly listening: string
   readonly isLoopback: boolean
-  /** Where others connect; without brackets. */
+  /** The host to which others connect. An IPv6 address has no brackets. */
   readonly advertisedHost: string
-  /** The same as `host:port`. */
+  /** The advertised address, as `host:port`. */
   readonly advertised: string
 }
 

@@ -37,7 +37,10 @@ export interface RedisPorts {
   readonly sentinel: RespServer | null
 }
 
-/** Divides the descriptors for clients. The Redis ports get what HTTP does not need, and at least a quarter. */
+/**
+ * Divides the file descriptors for client connections between HTTP and the Redis ports. The Redis ports get what HTTP
+ * does not need, and at least a quarter.
+ */
 export function connectionBudgets(
   descriptors: Descriptors,
   { respPort, sentinelPort }: Settings,
@@ -51,7 +54,10 @@ export function connectionBudgets(
   return { budget: { ...both, clientConnectionsMax: total - respConnectionsMax }, respConnectionsMax }
 }
 
-/** Clients use database 0 without asking for it, so it must not depend on every member at its first write. */
+/**
+ * Reserves the atomic mode for the bucket of Redis database 0. Clients use that database by default, so its first write
+ * must not need every member to be reachable.
+ */
 export function reservedModeOf({ respPort, respDatabases, respCache }: Settings): NodeOptions['reservedMode'] {
   if (respPort === null || respCache) return undefined
   return { bucket: bucketsOf(respDatabases).get(0) as string, conflict: 'atomic' }
@@ -61,7 +67,10 @@ export function databasesOf({ respDatabases, respCache }: Settings): HttpAppOpti
   return { databases: [...bucketsOf(respDatabases)].map(([number, bucket]) => ({ number, bucket })), cache: respCache }
 }
 
-/** Null if they are off. Rejects with `config` if one cannot be bound, or a database has an invalid bucket name. */
+/**
+ * Opens the Redis port and, if one is set, the Sentinel port. Returns null without `--resp-port`. Rejects with `config`
+ * if a port cannot be bound, or a database has an invalid bucket name.
+ */
 export async function listenForRedis(
   settings: Settings,
   { sentinels, advertisedHost, ...deps }: Deps,
@@ -121,7 +130,8 @@ export async function listenForRedis(
     if (connections > 0)
       deps.logger.info({ connections }, 'closing Redis connections, because this node is not ready or has no quorum')
   })
-  // A drain may end before the Sentinel's next check, and its subscribers must hear of the switch while it has links.
+  // Publish the switch to another master now. A drain may end before the Sentinel's next check, and its subscribers
+  // must hear of the switch while the node is still connected to its peers.
   const finish = (withinMs: number): Promise<boolean> => {
     sentinels.publishOwnSwitch()
     return data.finish(withinMs)

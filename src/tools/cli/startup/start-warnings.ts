@@ -9,8 +9,8 @@ import type { Logger } from '../../../support/telemetry/log.ts'
 import type { Endpoint } from './listen-addresses.ts'
 
 /**
- * 128 bits if the secret is random. Every secret in the list must meet it, because a peer may authenticate with any of
- * them.
+ * The shortest secret that causes no warning: 128 bits if it is random. Every secret in the list must be this long,
+ * because a peer may authenticate with any of them.
  */
 const SECRET_BYTES_MIN = 16
 

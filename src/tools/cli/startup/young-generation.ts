@@ -10,7 +10,10 @@ const SEMI_SPACE_BYTES = 16 * 1024 * 1024
 const GROWTH_FACTOR_MAX = 4
 const POLL_MS = 50
 
-/** It keeps polling, because V8 shrinks the young generation while the command waits. */
+/**
+ * Lets the young generation grow to `SEMI_SPACE_BYTES` and no further. It keeps polling, because V8 shrinks the young
+ * generation while the command waits.
+ */
 export function sizeYoungGeneration(): void {
   let factorInForce = 0
   const adjust = (): void => {

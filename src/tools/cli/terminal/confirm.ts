@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline'
 import { escapeText } from '../../command/text.ts'
 import type { CommandIo } from './command-io.ts'
 
-/** Whether a user can answer a question. Redirecting the output, as to a log, is no consent. */
+/** Whether a user can answer a question. Only stdin counts, because redirecting the output to a log is not consent. */
 export function isInteractive(io: CommandIo): boolean {
   return io.stdin.isTTY === true
 }
@@ -24,7 +24,7 @@ export async function confirm(io: CommandIo, question: string): Promise<boolean>
 
 function show(io: CommandIo, prompt: string): void {
   try {
-    // This flag never creates a file.
+    // If stderr is redirected, write the prompt to the terminal. The flag `r+` never creates a file.
     if (!io.stderr.isTTY) return writeFileSync('/dev/tty', prompt, { flag: 'r+' })
   } catch {
     // The process has no controlling terminal. It must still wait for an answer.

@@ -8,7 +8,7 @@ import { printRaw, styled, type CommandIo, type Style } from './command-io.ts'
 
 export type Cell = string | number | boolean | null | undefined | { readonly text: string; readonly style: Style }
 
-/** The first `keyColumns` identify a row. */
+/** Prints a table. Its first `keyColumns` columns identify a row, and are repeated if the table must be split. */
 export async function printTable(
   io: CommandIo,
   head: readonly string[],

@@ -4,7 +4,10 @@
 import { jsonObject, textsAt } from '../../command/json-object.ts'
 import { counted } from '../../command/text.ts'
 
-/** A mirror can warn without end. The first and the last warnings are kept, because they give the cause and the totals. */
+/**
+ * The most warnings that a result keeps, since a mirror can warn without end. The first and the last ones are kept,
+ * because they give the cause and the totals.
+ */
 const WARNINGS_MAX = 200
 
 type Write = (result: { readonly warnings: readonly string[] }) => Promise<void> | void
@@ -22,13 +25,13 @@ export class JsonResult {
     this.#omitted++
   }
 
-  /** Writes the previous result, if there is one. */
+  /** Holds a result until the next flush, after writing the previous result if there is one. */
   async hold(fields: object, write: Write): Promise<void> {
     await this.flush()
     this.#held = { fields, write }
   }
 
-  /** Writes the held result with the warnings so far, after those that a node has put into it. */
+  /** Writes the held result. Its `warnings` are those that a node put into it, followed by the command's so far. */
   async flush(): Promise<void> {
     if (this.#held === null) return
     const { fields, write } = this.#held

@@ -8,7 +8,7 @@ import { printStatus, type CommandIo } from './command-io.ts'
 const LINE_INTERVAL_MS = 2_000
 const BAR_INTERVAL_MS = 100
 
-/** Without `hasEnd`, a terminal shows only the text. */
+/** Starts showing progress. `hasEnd` is false if the total is unknown; a terminal then shows the text without a bar. */
 export async function startProgress(io: CommandIo, quiet: boolean, hasEnd = true): Promise<Progress> {
   if (quiet) return { update() {}, stop() {} }
   if (!io.stderr.isTTY) return plainLines(io)

@@ -11,7 +11,7 @@ import { createLogger } from '../../../support/telemetry/logger.ts'
 /** Takes one line of the log and returns its text, with a line end. */
 export type LogFormatter = (line: string) => string
 
-/** `destination` takes the JSON lines of other processes. */
+/** Opens a node's log. `destination` writes the JSON lines of other processes to the same log, in the same format. */
 export async function openLog(
   { name, logFormat, logLevel, processes }: Settings,
   log: LineWriter,
@@ -25,7 +25,7 @@ export async function openLog(
   return { logger, destination }
 }
 
-/** Uses colours if `stream` shows them. */
+/** Returns a formatter of JSON log lines for a person to read. It uses colours if `stream` shows them. */
 export async function readableLog(stream: Writable, showsMember = false): Promise<LogFormatter> {
   // Loaded here, because a node that logs JSON does not need it.
   const { prettyFactory } = await import('pino-pretty')
@@ -52,7 +52,10 @@ function parseEntry(line: string): object | null {
   }
 }
 
-/** A stack keeps its lines, which pino-pretty indents below the entry. */
+/**
+ * A JSON reviver that escapes names and strings. A stack trace keeps its line breaks, and pino-pretty indents it below
+ * the entry.
+ */
 function escaped(name: string, value: unknown): unknown {
   if (typeof value === 'object' && value !== null && !Array.isArray(value))
     return Object.fromEntries(Object.entries(value).map(([field, item]) => [escapeText(field), item]))

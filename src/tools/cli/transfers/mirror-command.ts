@@ -71,7 +71,8 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
   } catch (error) {
     if (!stop.signal.aborted || !(error instanceof CommandError)) throw error
   }
-  // If the target's requests were aborted, this fails too, and the stored state keeps their keys in doubt.
+  // If the target's requests were aborted, saving fails too. The stored state then still lists their keys as in doubt,
+  // meaning that they may get a late write.
   await loop.save().catch((error: unknown) => {
     if (!stop.signal.aborted || !(error instanceof CommandError)) throw error
     warn(io, 'the target did not answer in time, so the next run repeats the last page')
@@ -123,7 +124,7 @@ function describe({ counts: { written, deleted, unchanged }, skipped }: MirrorTa
   return `${written} written, ${deleted} deleted, ${unchanged} unchanged${skipped.size > 0 ? `, ${skipped.size} skipped` : ''}`
 }
 
-/** Shows the progress. Returns a function that stops. */
+/** Shows the progress. Returns a function that stops showing it. */
 async function report(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): Promise<() => void> {
   if (flags.into !== undefined && !flags.once && !flags.quiet) printStatus(io, HOW_TO_SWITCH)
   const progress = await startProgress(io, flags.quiet === true, false)

@@ -1,5 +1,6 @@
-// Connects a mirror to its source and its target. Each of two clusters has flags and variables of its own, so that neither
-// gets the other's token. Within one cluster the target falls back to the source's, and the source to the usual ones.
+// Connects a mirror to its two sides, the source and the target. Between two clusters, each side has flags and
+// variables of its own, so that neither gets the other's token. Within one cluster, the target falls back to the
+// source's settings, and the source to the usual ones, such as `--url` and `--token`.
 
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import type { MirrorOptions, Side } from '../../transfer/mirror-loop.ts'
@@ -15,7 +16,7 @@ export interface SideFlags
   readonly retryFor?: number
 }
 
-/** The flags and variables whose names begin with `flag` and `variable`. */
+/** One set of connection options. `flag` and `variable` are their prefixes, such as `--from-` and `QUORATE_FROM_`. */
 interface Given {
   readonly flag: string
   readonly variable: string
@@ -88,7 +89,10 @@ export async function openSide(side: SideName, flags: SideFlags, io: CommandIo):
   return { connection, ask }
 }
 
-/** The side's own flags and variables, unless they lack a setting and it may fall back. */
+/**
+ * The set of options from which a side takes one setting: its own if they have it, or else, within one cluster, the set
+ * that it falls back to.
+ */
 function firstGiven(side: SideName, flags: SideFlags, hasSetting: (given: Given) => boolean): Given {
   const own = {
     flag: `--${side}-`,

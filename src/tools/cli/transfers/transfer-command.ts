@@ -1,4 +1,4 @@
-// What the commands of the `transfer` module share: their options, and their way to the cluster and the terminal.
+// What the commands of the `transfer` module share: their options, and their access to the cluster and the terminal.
 
 import type { Command } from 'commander'
 import type { Connection } from '../../transfer/connection.ts'
