@@ -38,7 +38,7 @@ export interface HttpAppOptions {
   readonly allowedOrigins?: readonly string[]
   /** Absent: authentication is off. */
   readonly access?: AccessControl | undefined
-  /** What a first write makes of a bucket. Absent: `siblings`. */
+  /** What a first write does to an unconfigured bucket: gives it a mode, or is refused. Absent: `siblings`. */
   readonly newBuckets?: NewBucketPolicy
   /** The certificate that this node presents to clients, if any. */
   readonly ownCertificate?: () => ServerCertificate | null

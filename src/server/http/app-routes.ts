@@ -32,12 +32,15 @@ import { transactionRoute } from './routes/transactions.ts'
 import { watchRoute } from './routes/watch.ts'
 import type { AppParts, HttpAppOptions } from './app-parts.ts'
 
-/** What the routes use of the application around them. */
+/** The functions that the application (`app.ts`) provides to its routes. */
 export interface RouteHooks {
   /** The OpenAPI document. */
   readonly document: () => Promise<Buffer>
   readonly problemOf: (error: unknown, request: FastifyRequest) => Problem
-  /** Runs when the response is handed to Node, so it also counts responses whose client has left. */
+  /**
+   * Counts a response in the metrics. It runs when the response is handed to Node, so it also counts responses whose
+   * client has left.
+   */
   readonly record: (request: FastifyRequest, route: string, status: number) => void
   /** Refuses a request because the node is overloaded. */
   readonly shed: (request: FastifyRequest, reply: FastifyReply) => void
@@ -123,8 +126,9 @@ function generalRoutes(
 }
 
 /**
- * With thousands of buckets, their list and the metrics take megabytes. They have a budget of their own, so that unread
- * values cannot lock out monitoring. A listing takes its room from that of the values.
+ * Returns a hook that counts the bodies of GET responses against `budget` until they are sent. With thousands of
+ * buckets, the bucket list and the metrics take megabytes. These reports have their own budget, so that values which
+ * clients do not read cannot lock out monitoring. A listing of keys counts against the budget for values instead.
  */
 function holdingReports(budget: BodyBudget): onSendHookHandler {
   return function holdReport({ method, url }, reply, payload, done) {

@@ -104,7 +104,7 @@ function errorResponders({ node, logger, access, allow, countOverloaded }: AppPa
   }
   const answerProblem = (request: FastifyRequest, reply: FastifyReply, problem: Problem): FastifyReply => {
     if (isTemporary(problem) && resumesStream(request)) return sendRetry(reply, problem)
-    // The parameter that is refused was not ignored.
+    // Ignored-Parameters may already name the parameter that is now refused, which would be misleading.
     if (problem.code === 'bad-query') reply.raw.removeHeader(IGNORED_PARAMETERS)
     const { url } = request
     if (isKeyTarget(url)) {
@@ -194,7 +194,7 @@ function measureResponses(app: FastifyInstance, parts: AppParts): RouteHooks['re
         continue
       }
       const kind = trafficKindOf(one, url)
-      // Listings scan partitions and would dominate the latency of requests on keys, so theirs is left out.
+      // Listings scan partitions and would dominate the latency of requests on keys, so their latency is left out.
       if (kind !== null) traffic.include(kind, latency, url !== '/v1/kv/:bucket')
       byMethod.set(one, latency)
     }
@@ -292,7 +292,10 @@ function idOf(request: FastifyRequest): string {
 
 const INTERNAL: Problem = { code: 'internal', detail: 'see this node’s log' }
 
-/** Only these routes are subject to admission control, so health checks, metrics and administration always work. */
+/**
+ * Whether the request is for keys, a listing, a feed, a transaction or a batch. Only these routes are subject to
+ * admission control, so health checks, metrics and administration always work.
+ */
 function isForService(request: FastifyRequest): boolean {
   const { url } = request
   const isInBucket = url.startsWith('/v1/kv/') || url.startsWith(CHANGES_PATH) || url.startsWith(TRANSACTIONS_PATH)

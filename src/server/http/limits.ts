@@ -60,16 +60,22 @@ export const WATCHERS_SHARE = 0.8
 export const WATCH_WAIT_MS = 30_000
 export const WAIT_MS_MAX = 600_000
 export const STREAM_SLICE_BYTES: number = 64 * 1024
-/** Besides its cursor, the body of a request for changes has a prefix, which JSON may escape. */
+/** Limits the body of a request for changes. It has room for a cursor and for a key prefix, which JSON may escape. */
 export const CHANGES_BODY_BYTES_MAX: number = CHANGES_CURSOR_CHARS_MAX + 16 * 1024
-/** JSON may escape each byte of a bucket's name as six, and a few more surround the name. */
+/**
+ * Limits the body of a request for a snapshot. JSON may escape each byte of a bucket's name as six, and a few more
+ * bytes surround the name.
+ */
 export const SNAPSHOT_BODY_BYTES_MAX: number = SNAPSHOT_BUCKETS_MAX * (6 * BUCKET_BYTES_MAX + 16)
 
 export const SMALL_BODY_BYTES: number = 64 * 1024
 
-/** After this much time on decoding bodies, a turn of the event loop starts on no further one. */
+/**
+ * The time that one turn of the event loop may spend on decoding bodies. After it, further bodies wait for a later
+ * turn.
+ */
 export const DECODING_SLICE_MS = 20
-/** For JSON bodies other than batches and updates. The largest valid one cuts 10,000 links in dev mode. */
+/** Limits JSON bodies other than batches and updates. The largest valid body cuts 10,000 links in dev mode. */
 export const JSON_BODY_LIMITS = { depth: 32, items: 40_000 } as const
 
 export const EXPLAIN_BYTES_MAX = 4096
@@ -80,7 +86,9 @@ export const SIBLING_LISTING_BYTES_MAX: number = 1024 * 1024
 
 /** The encoded items of a page with values, in bytes. The first item may exceed it. */
 export const PAGE_BYTES_MAX: number = 4 * 1024 * 1024
-/** The pages of all listings that are being built, by the size that each may reach. */
+/**
+ * The combined size of all listing pages that are being built, in bytes. Each counts with the size that it may reach.
+ */
 export const BUILDING_BYTES_MAX: number = 16 * 1024 * 1024
 /** The combined size of the siblings in one item, in bytes. It holds a value of the largest configurable size. */
 export const ITEM_VALUE_BYTES_MAX: number = 16 * 1024 * 1024

@@ -83,7 +83,10 @@ function wordsSchema(words: readonly string[]): TSchema {
 /** Text that is checked where it is used, by code that single requests and batches share. */
 export const TEXT: OptionType<string> = { wanted: '', parse: (text) => text, schema: Type.String() }
 
-/** The service verifies a token's seal, which covers every character. */
+/**
+ * A context or a lease token. It is not parsed here, because the service verifies its seal, which covers every
+ * character.
+ */
 export function token(maxLength: number): OptionType<string> {
   return { ...TEXT, schema: Type.String({ maxLength }), pattern: new RegExp(`^[A-Za-z0-9_-]{1,${maxLength}}$`) }
 }

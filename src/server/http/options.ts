@@ -30,7 +30,10 @@ import {
 } from './option-values.ts'
 import { parameterOf } from './parameters.ts'
 
-/** `batch` and `transaction` stand for the headers and query of those requests, which their operations inherit. */
+/**
+ * The operations that take a TTL. `batch` and `transaction` stand for the headers and query of those requests, which
+ * their operations inherit.
+ */
 const EXPIRING = ['put', 'touch', 'increment', 'update', 'batch', 'transaction'] as const
 const WRITE = [...EXPIRING, 'delete'] as const
 const KEY = [...WRITE, 'get'] as const
@@ -42,7 +45,8 @@ export type OperationName = (typeof KEY | typeof LEASE)[number] | 'list' | 'dele
 interface Names extends Readonly<Partial<Record<'header' | 'parameter' | 'field', string | undefined>>> {
   /**
    * What the client and other stores call the option. It is set, even if empty, for each option that a write must not
-   * ignore. A write refuses all names of such an option in its query, except for `parameter`, and these as headers.
+   * ignore. In its query, a write refuses every name of the option other than `parameter`. In its headers, it refuses
+   * the synonyms.
    */
   readonly synonyms?: readonly string[] | undefined
 }
@@ -60,14 +64,17 @@ function option<T>(names: Names, type: OptionType<T>, operations: readonly Opera
   return { header, parameter, field, synonyms, type, operations, description }
 }
 
-/** A single request parses its tags once, so only the size of its headers limits them. */
+/**
+ * The type of If-Match and If-None-Match. Its `maxLength` applies only to batches: a single request parses its tags
+ * once, so the limit on its headers is enough.
+ */
 const ENTITY_TAGS: OptionType<string> = {
   ...TEXT,
   schema: Type.String({ maxLength: BATCH_TAGS_CHARS_MAX }),
   pattern: /^(?:\*|[\t ,]*(?:W\/)?"[^"]*"[\s\S]*)$/,
 }
 
-/** `expires` is not among them, because signed URLs have it. */
+/** Other names for the TTL. `expires` is not among them, because signed URLs have a parameter of that name. */
 const EXPIRY_NAMES = [
   'ttlSeconds',
   'ttlMs',

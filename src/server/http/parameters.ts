@@ -1,5 +1,5 @@
-// Headers and query parameters whose values are more than text. Such a parameter has two schemas. The validator takes any
-// text, because the route parses it, accepts several spellings (`true`, `1`, `?1`) and has its own error codes. The
+// Headers and query parameters whose values are more than text. Such a parameter has two schemas. The validator takes
+// any text, because the route parses it, accepts several spellings (`true`, `1`, `?1`) and has its own error codes. The
 // OpenAPI document shows the type of the parsed value, so that a generated client takes `true` or `2`.
 
 import type { FastifySchema } from 'fastify'

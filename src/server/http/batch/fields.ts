@@ -44,16 +44,24 @@ function optionalText(name: string, value: unknown): string | undefined {
   return value === undefined || value === null ? undefined : text(name, value)
 }
 
-/** No context, lease token, idempotency key or content encoding is this long. */
+/**
+ * The stand-in for an overlong token. No valid context, lease token, idempotency key or content encoding is this long.
+ */
 const OVERLONG = '?'.repeat(32 * 1024)
 
-/** The service refuses an overlong token with its field's own error. Until then, the batch holds only a stand-in. */
+/**
+ * Reads a token, and replaces an overlong one by `OVERLONG` so that the batch does not keep it in memory. The service
+ * then refuses the stand-in with the field's usual error.
+ */
 function optionalToken(name: string, value: unknown): string | undefined {
   const token = optionalText(name, value)
   return token !== undefined && token.length > OVERLONG.length ? OVERLONG : token
 }
 
-/** The caller reads the field, because a property with a constant name is read faster. */
+/**
+ * Parses the value of an option's field. The caller looks the value up, because a property with a constant name is read
+ * faster.
+ */
 export function readField<T>({ field = '', type }: Option<T>, value: unknown): T | undefined {
   if (value === undefined || value === null) return undefined
   const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
@@ -112,7 +120,9 @@ export function readDefaultConditions(headers: IncomingHttpHeaders): IncomingHtt
   return conditions
 }
 
-/** A single tag may lack its quotes. */
+/**
+ * Validates the field `ifMatch` or `ifNoneMatch`, and returns it as a header value. A single tag may lack its quotes.
+ */
 function entityTags(name: string, value: unknown): string | undefined {
   const given = optionalText(name, value)
   if (given === undefined) return undefined
@@ -165,12 +175,15 @@ export function readPut(fields: Fields, defaults: Defaults, conditions: Incoming
     meta: readMeta(fields['meta'], defaults),
     bytes: isJson ? readJson(json) : readValue(fields),
   }
-  // A copy keeps what its source holds, even if no header can carry it.
+  // With `relaxLimits`, the put copies an existing key and must keep its metadata, even if no header could carry it.
   if (!request.relaxesLimits) requireRoomInHeaders(request, content, defaults.limits.headerBytesMax)
   return Object.assign(request, { content })
 }
 
-/** A header's value cannot begin or end with whitespace (RFC 9110, section 5.5). The lookbehind keeps this linear. */
+/**
+ * Trims a value, because a header's value cannot begin or end with whitespace (RFC 9110, section 5.5). The lookbehind
+ * keeps the match linear in time.
+ */
 function asHeader(value: string, { request, limits }: Defaults): string {
   if (request.relaxesLimits || value.length > limits.headerBytesMax) return value
   return value.trim().length === value.length ? value : value.replace(/^[ \t]+|(?<![ \t])[ \t]+$/g, '')
@@ -183,7 +196,7 @@ const OTHER_HEAD_BYTES = 256
 function requireRoomInHeaders({ bucket, key }: KeyRequest, { contentType, meta }: Content, bytesMax: number): void {
   let bytes = OTHER_HEAD_BYTES + contentType.length
   for (const [name, value] of meta) bytes += META_LINE_BYTES + name.length + value.length
-  // The longest path takes 4 KiB, so most need no encoding.
+  // An encoded path takes at most 4 KiB, so it has to be encoded and measured only if the other bytes are many.
   if (bytes <= bytesMax / 2 || bytes + keyPath(bucket.toWellFormed(), key.toWellFormed()).length <= bytesMax) return
   const detail = `contentType and meta must fit in the ${bytesMax} bytes of a single PUT's request line and headers; shorten them, or use fewer metadata names`
   throw new Refusal('meta-too-large', detail)
@@ -248,7 +261,10 @@ function readJson(json: unknown): Buffer {
   throw new Refusal('bad-body', detail, { fields: { property: 'json' } })
 }
 
-/** The decoder of MessagePack has rounded a large integer. That of JSON keeps its digits (`formats.ts`). */
+/**
+ * Whether a decoded value can be written as JSON without changing it. The MessagePack decoder rounds a 64-bit integer
+ * beyond 2^53, so a number in that range is not exact. The JSON decoder keeps the digits (`formats.ts`).
+ */
 function isExactInJson(value: unknown): boolean {
   if (typeof value === 'number')
     return Math.abs(value) <= Number.MAX_SAFE_INTEGER || (Math.abs(value) > 2 ** 64 && Number.isFinite(value))

@@ -14,12 +14,12 @@ import { prescanJson, prescanMessagePack } from './prescan.ts'
 
 export interface Format {
   readonly mediaType: string
-  /** Throws a `Refusal`. A key `__proto__` becomes an own property. */
+  /** Decodes a request body, or throws a `Refusal`. A key `__proto__` becomes an own property. */
   readonly decode: (body: Buffer) => unknown
   /** The field of a result that holds a value. */
   readonly valueField: (bytes: Uint8Array) => object
   readonly encodeResult: (result: object) => Buffer
-  /** `{"results": […]}`. */
+  /** Joins encoded results into the response body `{"results": […]}`. */
   readonly encodeResponse: (results: readonly Buffer[]) => Buffer
 }
 
@@ -84,7 +84,7 @@ export function requestFormat(contentType = ''): Format {
   throw new Refusal('unsupported-media-type', detail)
 }
 
-/** The format that Accept prefers, or else that of the request. */
+/** Returns the format that Accept prefers, or else the request's format. */
 export function responseFormat(accept: string | undefined, ofRequest: Format): Format {
   const UNNAMED = 0.0001
   const json = acceptWeight(accept, JSON_TYPE) ?? UNNAMED

@@ -8,9 +8,9 @@ export function transactionBytesMax(valueBytesMax: number): number {
   return Math.max(BATCH_BYTES_MAX, 2 * valueBytesMax)
 }
 
-/** Levels of arrays and objects. An operation's metadata is at the fourth. */
+/** The deepest nesting of arrays and objects in a batch. An operation's metadata is at the fourth level. */
 export const BATCH_DEPTH_MAX = 32
-/** Array elements and object members in a whole batch. Each costs far more memory decoded than its bytes. */
+/** The most array elements and object members in a whole batch. Decoded, each takes far more memory than its bytes. */
 export const BATCH_ITEMS_MAX = 100_000
 
 /** Limits the results that hold values. It is twice the request limit, so one batch can usually read what one wrote. */

@@ -1,9 +1,9 @@
-// Lets other requests go before the batches that ask for it with `Priority: u=7` (RFC 9218), as an import's do. A
-// backup's pages ask for it too, and each is one slice.
+// Lets other requests go before batches with `Priority: u=7` (RFC 9218). An import sends its batches with that header,
+// and a backup sends it when it lists pages of keys. A page counts as one slice.
 //
 // A request waits behind all the operations in progress, on its coordinator and on each replica, and a few batches keep
-// hundreds in progress. So while this node or a peer serves other callers, such batches take turns, one slice of keys
-// at a time, and each slice is followed by a pause. Otherwise they run at full speed.
+// hundreds in progress. So while this node or a peer serves other callers, low-priority batches take turns. In one
+// turn, a batch runs a slice of its keys and then pauses. Otherwise they run at full speed.
 //
 // A slice has at least as many keys as the other callers had operations during the turn before it, so that a heavy load
 // does not starve an import.
@@ -29,8 +29,8 @@ interface Turn {
 
 const SLICE_TURN: Turn = { msMax: TURN_MS_MAX, pauseRatio: 1 }
 /**
- * A page waits for no disk sync, so nearly all of its time is work. A backup also asks several nodes at once, each of
- * which scans for the others' pages during its own pause.
+ * A page waits for no disk sync, so nearly all of its time is work. A backup also asks several nodes at once, so during
+ * its own pause a node still scans for the pages that the other nodes coordinate.
  */
 const PAGE_TURN: Turn = { msMax: 100, pauseRatio: 3 }
 

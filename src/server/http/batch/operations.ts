@@ -1,4 +1,4 @@
-// The operations that a batch can hold. A new one is an entry in `OPERATIONS`, and its own fields in `OPERATION_FIELDS`.
+// The operations that a batch can hold. To add one, add an entry to `OPERATIONS`, and its fields to `OPERATION_FIELDS`.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { KvService } from '../../service/kv-service.ts'
@@ -49,7 +49,7 @@ export type Overrides = Pick<ParsedRequest, 'precondition' | 'expectConflict'>
 
 export interface Operation {
   readonly request: KeyRequest
-  /** Must not refer to the decoded fields, so that those can be freed. */
+  /** Runs the operation. It must not refer to the decoded fields, so that they can be freed. */
   readonly run: (service: KvService, scope: BatchScope, shared?: SharedRead, overrides?: Overrides) => Promise<Result>
 }
 
@@ -127,7 +127,10 @@ export function readIncrement(
   return Object.assign(readWriteWithTtl(fields, defaults, conditions), { by: readAmount(fields['by'] ?? undefined) })
 }
 
-/** A body is parsed only when its update runs, because the batch's limits do not bound the items inside strings. */
+/**
+ * Reads an update. If its changes come as a JSON body in a string, that body is parsed only when the update runs,
+ * because the batch's limits do not bound the items inside strings.
+ */
 function parseUpdate(fields: Fields, defaults: Defaults): Operation {
   const conditions = readConditions(fields, defaults)
   const hasBody = hasValue(fields)
@@ -197,7 +200,7 @@ function parseEntry(fields: unknown, defaults: Defaults): Entry {
 
 const NAME_CHARS_MAX = 80
 
-/** The error suggests only the names in `offered`. */
+/** Throws a `Refusal` for a field that is not in `known`. The error suggests only the names in `offered`. */
 export function refuseUnknown(fields: Fields, known: ReadonlySet<string>, offered: ReadonlySet<string> = known): void {
   for (const name in fields) {
     if (known.has(name)) continue

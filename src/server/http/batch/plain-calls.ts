@@ -1,6 +1,7 @@
-// Hands the plain reads and puts of a batch to the service together, as the items of one call. They are then authorized,
-// admitted and planned once. An operation is plain if no option belongs to its key or value alone, and those that start
-// together share a call if they differ only in the fields of an `Item`.
+// Hands the plain reads and puts of a batch to the service together, as the items of one call, so that they are
+// authorized, admitted and planned once. An operation is plain if it has no precondition, idempotency key, lease token
+// or content encoding, and no context other than `latest`. Plain operations that start together share a call if they
+// differ only in their key, value and TTL (`ITEM_FIELDS`).
 //
 // Invariant: a plain operation has the result that it would have had in a call of its own.
 

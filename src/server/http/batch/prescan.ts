@@ -30,13 +30,17 @@ const TIMESTAMP = 0xff
 
 /**
  * Checks that the body is exactly one well-formed value with UTF-8 strings and string keys. The only extensions that
- * pass are timestamps and msgpackr's `undefined`; its others build records, cycles, errors and regular expressions.
+ * pass are timestamps and msgpackr's `undefined`; msgpackr's other extensions build records, cycles, errors and regular
+ * expressions.
  */
 export function prescanMessagePack(body: Buffer): { readonly hasProtoKey: boolean } {
   let at = 0
   let items = 0
   let hasProtoKey = false
-  /** The values left in the current container, and whether it is a map. `outer` has those of the enclosing ones. */
+  /**
+   * The values left in the current container, and whether it is a map. `outer` has the same for each enclosing
+   * container.
+   */
   let left = 1
   let isMap = false
   const outer: (readonly [left: number, isMap: boolean])[] = []

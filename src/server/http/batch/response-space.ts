@@ -24,12 +24,12 @@ export class ResponseSpace {
     return this.#read
   }
 
-  /** True once further reads would most likely be in vain. */
+  /** True once the results of further reads would most likely not fit. */
   get isExhausted(): boolean {
     return this.#isNodeFull || this.#discarded >= BATCH_DISCARDED_BYTES_MAX
   }
 
-  /** Call it for every value that was read, before encoding it. It reserves the raw bytes, or returns false. */
+  /** Reserves the raw bytes of a value, or returns false. Call it for every value that was read, before encoding it. */
   mayFit(bytes: number): boolean {
     this.#read += bytes
     if (bytes > this.#left || this.isExhausted) this.#discarded += bytes

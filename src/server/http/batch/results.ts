@@ -1,5 +1,6 @@
-// Formats the outcome of one operation of a batch. A result says what the response to the single request would, with
-// the field names of the sibling list and of problems. `receipt`, `etag` and `explain` have the text of their headers.
+// Formats the outcome of one operation of a batch. A result has the same information as the response to a single
+// request, under the field names that lists of siblings and problem bodies use. `receipt`, `etag` and `explain` have
+// the text of their headers.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure } from '../../../dynamo/coordinator/operations.ts'

@@ -1,11 +1,13 @@
 // Makes several writes of one key safe to retry under the batch's Idempotency-Key header.
 //
-// The first write keeps the header's key, and each later one derives its own from that and its position. This is not
-// enough, because outside atomic buckets a key does not remember every write: not a delete, a touch, a failed condition
-// or a removal from an absent set, and only its last 128 updates. A retry of "put, delete, put" would repeat only the
-// delete, and lose the value. So the batch first finds the last of its writes that the key remembers, and applies none
-// of those forgettable writes before it. A key recognizes a retry before it checks a precondition, so a write with a
-// precondition that never holds succeeds only if it is remembered, and changes nothing.
+// The first write keeps the header's idempotency key, and each later write derives its own from that key and its
+// position. This is not enough, because outside atomic buckets a stored key does not remember every write. It forgets
+// deletes, touches, failed conditions, removals from an absent set, and all but its last 128 updates. A retry of "put,
+// delete, put" would repeat only the delete, and lose the value.
+//
+// So the batch first finds the last of its writes that the stored key remembers, and skips the forgettable writes
+// before that one. To test a write, it sends the write with a precondition that never holds. A retry is recognized
+// before its precondition is checked, so the test succeeds only if the write is remembered, and it changes nothing.
 //
 // Invariant: a write starts only after the earlier writes of its key have final results. So a remembered write proves
 // that they are done, and a retry cannot apply writes out of order.
@@ -45,7 +47,8 @@ export function retriableWrites(
     for (let at = writes.length - 1; at > firstForgettable && failure === null; at--) {
       const write = writes[at]
       if (!write || write.kind.name === 'delete' || write.kind.name === 'touch') continue
-      // An update's own key may come from another request, and then proves nothing about the updates before it.
+      // An update with its own idempotency key may have been applied by another request, so it proves nothing about the
+      // updates before it.
       if (write.kind.name === 'update' && !write.inheritsKey) continue
       const result = await replay(write)
       if (result.status < 300) return at
@@ -73,12 +76,18 @@ function requestOf({ operation }: ValidEntry): ParsedRequest {
   return operation.request
 }
 
-/** A key remembers more puts and increments than a batch holds. */
+/**
+ * Whether a key may have no record of this write when it is retried. Unconditional puts and increments are safe,
+ * because a key remembers more of them than a batch holds.
+ */
 function isForgettable(write: ValidEntry): boolean {
   return (write.kind.name !== 'put' && write.kind.name !== 'increment') || requestOf(write).precondition !== undefined
 }
 
-/** A retry could not tell an update that a full set or map has refused from one that it has forgotten. */
+/**
+ * Whether a write's result is final, so that the next write of its key may start. The refusal of an update by a full
+ * set or map is not final, because a retry could not tell that update from one that the key has forgotten.
+ */
 function isFinal({ status, code, receipt }: Result): boolean {
   return status < 500 && status !== 429 && !(code === 'collection-too-large' && receipt !== undefined)
 }

@@ -2,10 +2,11 @@
 // concurrently.
 //
 // A running read may hold a large value, so concurrency is what bounds memory. Every batch may always run one
-// operation, as its connection could with a single request. Each further one needs a slot of a pool that all batches
-// share. No batch waits for a slot, so slow operations in one batch can reduce the concurrency of another, but never
-// stop it. Within a batch, a window grows with small results and halves with large ones. A batch knows nothing
-// about its values until the first have arrived, so after a large result the next batches start with a small window.
+// operation, as its connection could with a single request. Each further operation needs a slot in a pool that all
+// batches share. No batch waits for a slot, so slow operations in one batch can reduce the concurrency of another, but
+// never stop it. A batch also has a window, which limits how many of its operations run at once. The window grows with
+// small results and halves with large ones. A batch knows nothing about its values until the first have arrived, so
+// after a large result the next batches start with a small window.
 
 const WINDOW_INITIAL = 64
 const WINDOW_MIN = 4

@@ -1,6 +1,6 @@
-// Operations on one key run in order, so a batch that reads a hot key a thousand times would take a thousand round
-// trips. Equal reads with no other operation on the key between them therefore share one. It starts after all of them
-// arrived.
+// Lets equal reads in a batch share one read, if no other operation on their key lies between them. Operations on one
+// key run in order, so a batch that reads a hot key a thousand times would otherwise take a thousand round trips. The
+// shared read starts after all of these reads have arrived, so its result is current for each of them.
 
 import type { KvService } from '../../service/kv-service.ts'
 import type { GetResult, KeyRequest } from '../../service/requests.ts'

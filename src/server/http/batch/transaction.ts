@@ -1,5 +1,6 @@
-// A transaction in the format of a batch: reads its operations, and formats its outcome. Unlike in a batch, an operation
-// that is malformed or fails refuses the whole request, and the problem has that operation's position as `index`.
+// A transaction in the format of a batch: reads its operations, and formats its outcome. Unlike in a batch, an
+// operation that is malformed or fails refuses the whole request, and the problem has that operation's position as
+// `index`.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Aborted, Checked, Failure } from '../../../dynamo/coordinator/operations.ts'
@@ -29,7 +30,7 @@ export interface TransactionEntry extends Asked {
 
 interface Kind {
   readonly read: (fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders) => Asked['request']
-  /** The outcome is that of the operation of this name. */
+  /** Formats the operation's outcome. The type of `outcome` depends on the kind of operation. */
   readonly format: (scope: ResultScope, asked: Asked, outcome: never) => Result
 }
 

@@ -1,6 +1,7 @@
 // Bounds the client connections, and with them the file descriptors that clients can occupy. A connection beyond the
-// limit is kept for a moment so that it can be told to retry. Invariant: at most `max + SURPLUS_CONNECTIONS_MAX`
-// sockets stay open, and one more exists for the instant between its accept and the close of the oldest surplus one.
+// limit is *surplus*: it is kept for a moment so that it can be told to retry. Invariant: at most
+// `max + SURPLUS_CONNECTIONS_MAX` sockets stay open, and one more exists for the instant between its accept and the
+// close of the oldest surplus one.
 
 import type { Server, Socket } from 'node:net'
 import { SURPLUS_CONNECTION_MS, SURPLUS_CONNECTIONS_MAX } from '../limits.ts'

@@ -40,7 +40,7 @@ export class Connection implements QueuedReader {
   #bytesReadAtRest = 0
   #isPaused = false
   #pausedAt = 0
-  /** Set while the socket is not read. */
+  /** Allows the socket to be read again (`stopReading`). Null while the socket is being read. */
   #release: (() => void) | null = null
 
   constructor(socket: Socket, admission: Admission) {

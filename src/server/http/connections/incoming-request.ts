@@ -7,8 +7,8 @@ import { stopReading } from './node-internals.ts'
 import type { Refusal } from '../errors/problems.ts'
 
 /**
- * A chunk costs microseconds even if it has one byte, and Node would parse 300,000 of those in one turn of the event
- * loop.
+ * The chunks of a body that are parsed before other work gets a turn of the event loop. A chunk costs microseconds even
+ * if it has one byte, and Node would parse 300,000 of them in one turn.
  */
 const CHUNKS_PER_TURN = 1024
 
@@ -60,7 +60,7 @@ export class IncomingRequest extends IncomingMessage implements Caller {
   }
 }
 
-/** A request made by fastify's `inject` has another class and is never late. */
+/** Whether the request arrived before the server began to drain. That is always true of one from fastify's `inject`. */
 export function arrivedBeforeDrain(request: IncomingMessage): boolean {
   return !(request instanceof IncomingRequest && request.isLate)
 }
@@ -87,7 +87,10 @@ export function whileConnected(request: IncomingMessage, response: ServerRespons
   return controller.signal
 }
 
-/** One write may answer thousands of long polls at once. Admission control must not treat that as overload. */
+/**
+ * Keeps admission control from pausing the connection after this request. One write may answer thousands of long polls
+ * at once, and that must not be treated as overload.
+ */
 export function exemptFromPacing(request: IncomingMessage): void {
   if (request instanceof IncomingRequest) request.isForService = false
 }

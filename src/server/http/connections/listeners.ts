@@ -18,7 +18,7 @@ export interface ListenAddresses {
 
 export interface Listeners {
   readonly port: number
-  /** Stops the further listeners. Fastify stops the first. */
+  /** Stops the listeners on the other addresses. Fastify stops the one on the first address. */
   close(): void
 }
 
@@ -40,7 +40,8 @@ export async function resolveListenAddresses(host: string): Promise<ListenAddres
 }
 
 /**
- * `onError` receives failures to accept a connection (EMFILE) and to bind a further address. Neither stops the server.
+ * Binds all addresses. `onError` receives failures to accept a connection (EMFILE) and to bind an address other than
+ * the first. Neither stops the server.
  */
 export async function listen(
   app: FastifyInstance,
@@ -104,7 +105,9 @@ async function forwardOne(
   return listener.on('error', onError)
 }
 
-/** Hosts files list `::1` even where IPv6 is turned off. */
+/**
+ * Whether binding failed because this machine lacks the address. Hosts files list `::1` even where IPv6 is turned off.
+ */
 function isUnavailable(error: unknown): boolean {
   return ['EADDRNOTAVAIL', 'EAFNOSUPPORT'].includes(codeOf(error))
 }

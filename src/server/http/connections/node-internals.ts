@@ -1,11 +1,11 @@
 // Everything in the HTTP front end that relies on undocumented behaviour of Node's HTTP server. Each function fills a
-// gap in the public API. test/server/http/node-internals.test.ts runs each against a plain server and fails when Node changes
-// what it relies on.
+// gap in the public API. test/server/http/node-internals.test.ts runs each against a plain server and fails when Node
+// changes what it relies on.
 
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 
-/** A client that closes its sending side still gets its responses. By default Node drops them. */
+/** Makes the server answer a client that has closed its sending side. By default Node drops those responses. */
 export function answerHalfClosed(server: Server): void {
   Object.assign(server, { httpAllowHalfOpen: true })
 }

@@ -1,7 +1,7 @@
 // Responses that are written straight to the socket, because there is no request to route: Node's parser has failed
-// (400, 408, 413, 431), or has stopped at a CONNECT. Such a response is never written where the client would take it
-// for the response to an earlier, complete request, which may have been applied. It never cuts off a response that is
-// being sent.
+// (400, 408, 413, 431), or has stopped at a CONNECT. A raw response is never written where the client would take it for
+// the response to an earlier, complete request, which may have been applied. It never cuts off a response that is being
+// sent.
 
 import { type ServerResponse, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
@@ -53,8 +53,8 @@ function headerWithCarriageReturn(error: Error): string | null {
 }
 
 /**
- * Returns the status that it sent, or null. `receiptOf` gets the target of the incomplete request, or null if that is
- * unknown.
+ * Answers an error of Node's parser. Returns the status that it sent, or null if it sent no response. `receiptOf` gets
+ * the target of the incomplete request, or null if the target is unknown.
  */
 export function answerParserError(
   error: Error,
@@ -80,8 +80,8 @@ export function answerParserError(
     return null
   }
   if (current === null && connectionOf(socket)?.answeredEarly?.complete === false) {
-    // The request was answered before its body ended. The client would take a second response for that of its next
-    // request.
+    // The request was answered before its body ended. The client would take a second response for the answer to its
+    // next request.
     socket.destroySoon()
     return null
   }

@@ -39,7 +39,9 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   'new-bucket': 'no-such-bucket',
 }
 
-/** An error is expensive to create, and under overload most requests get this one. */
+/**
+ * The refusal for overload. It is created once, because an error is expensive and under overload most requests get it.
+ */
 const SHED = overloaded(OVERLOADED.detail)
 
 export const NO_ROOM: Refusal = overloaded(
@@ -319,7 +321,7 @@ export function problemOfChanges(failure: ChangesFailure, bucket: string): Probl
   }
 }
 
-/** Each is followed by names of members. */
+/** Why a change of a bucket has failed, by outcome. The names of the members concerned are appended to each text. */
 const AWAITED = {
   'members-unreachable': 'these members must acknowledge first',
   'no-cover':
@@ -496,7 +498,8 @@ const CODED: Readonly<Record<ErrorCode, ProblemCode>> = {
 }
 
 /**
- * Null if the error is not an operational failure, which makes it a bug. Whether anything was applied is unknown here.
+ * Maps a thrown error to its problem. Returns null if the error is not an operational failure, which makes it a bug.
+ * Whether anything was applied is unknown here.
  */
 export function problemOfError(error: unknown): Problem | null {
   if (!(error instanceof QuorateError)) return null

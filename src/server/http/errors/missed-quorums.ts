@@ -1,5 +1,5 @@
-// Words a missed quorum from its diagnosis: which step failed, what is wrong with each primary replica, what became of
-// the write, and what would work now.
+// Builds the error message for a missed quorum from its diagnosis: which step failed, what is wrong with each primary
+// replica, what became of the write, and what would work now.
 
 import { conditionOfAnswer, type ReplicaCondition } from '../../../core/quorum/replica-condition.ts'
 import type {
@@ -19,7 +19,7 @@ const PURPOSES: Readonly<Record<ReadPurpose, string>> = {
   change: 'the write first reads the value that it changes',
 }
 
-/** What is said of one replica, and of several. */
+/** The words for each condition of a replica, in the singular and the plural. */
 const CONDITIONS: Readonly<Record<Exclude<ReplicaCondition, 'up'>, readonly [string, string]>> = {
   unreachable: ['is unreachable', 'are unreachable'],
   silent: ['did not answer', 'did not answer'],
@@ -66,7 +66,10 @@ export function whyStorageFull({ diagnosis, outcome }: StorageFull): string {
     : `${cause}. ${room}`
 }
 
-/** For a route whose reads do not take the request's quorum, so that advice to lower it would not work. */
+/**
+ * Marks the outcome's quorum as fixed, so that its message does not advise a lower one. Use it for routes whose reads
+ * do not take their quorum from the request.
+ */
 export function withFixedQuorum<Outcome extends { readonly type: string; readonly diagnosis?: Diagnosis | undefined }>(
   outcome: Outcome,
 ): Outcome {

@@ -21,7 +21,10 @@ const RESPONSE_HEADERS = [
 ]
 const OUR_HEADERS = [...REQUEST_HEADERS, 'Quorate-Forwarded', ...RESPONSE_HEADERS]
 const KNOWN_HEADERS: ReadonlySet<string> = new Set(OUR_HEADERS.map((name) => name.toLowerCase()))
-/** Ignored beside the context or the receipt of their response. Otherwise their sender has taken them for a context. */
+/**
+ * Ignored beside the context or the receipt of their response. Without either, the sender has probably mistaken them
+ * for a context, so they are refused.
+ */
 const CLOCK_HEADERS = ['quorate-clock', 'quorate-dot']
 /** Standard headers to which users may add our prefix. */
 const STANDARD_HEADERS = ['Idempotency-Key', 'If-Match', 'If-None-Match', 'Prefer']
@@ -81,13 +84,16 @@ export function asksForQuorum(name: string, value: string): boolean {
   return QUORUM_NAME.test(words) || (SHORT_QUORUM_NAME.test(words) && QUORUM_VALUE.test(value))
 }
 
-/** The example has the N that was asked for, if that is a valid one. */
+/** Explains that N is a setting of the bucket. The example uses the N that was asked for, if that N is valid. */
 export function adviceOnN(bucket: string = 'NAME', asked?: unknown): string {
   const n = typeof asked === 'string' && /^(?:[1-9]|1[0-5])$/.test(asked) ? asked : '5'
   return `N is a setting of the bucket, not of a request. Set it before the bucket's first write, with PUT /v1/buckets/{bucket} and the body {"n":${n}}, or with: ${bucketCommand(bucket, `n=${n}`)}`
 }
 
-/** For a name that asks for N or for a consistency level, the nearest spelling would mislead. Null for other names. */
+/**
+ * Returns advice for a name that asks for N or for a consistency level, where suggesting the nearest valid name would
+ * mislead. Returns null for other names.
+ */
 export function adviceOnQuorums(name: string): string | null {
   if (N_NAMES.has(letters(name))) return adviceOnN()
   return QUORUM_NAME.test(letters(name)) ? CONSISTENCY_ADVICE : null
@@ -115,7 +121,9 @@ export function refusalOfUnknownHeader(name: string): Refusal {
   return new Refusal('bad-header', detail, { fields: { header: name, nearest } })
 }
 
-/** Refuses the first parameter that is meant as one that the route knows, and a snapshot that it cannot read. */
+/**
+ * Refuses the first parameter that is a misspelling of a known one, and `snapshot` on a route that does not take it.
+ */
 export function refusalOfNearMiss(given: readonly string[], known: readonly string[]): Refusal | null {
   if (given.includes('snapshot') && !known.includes('snapshot')) {
     const detail = 'only a listing reads a snapshot; for one key, use GET /v1/kv/{bucket}?snapshot=ID&prefix=KEY'
@@ -132,9 +140,9 @@ export function refusalOfNearMiss(given: readonly string[], known: readonly stri
 }
 
 /**
- * Ignores case, word separators and our header prefix. A known name of four or more letters allows one edit; one of
- * seven or more allows two if the first letter matches. Shorter names allow none, because they would match too many
- * unrelated parameters. A synonym counts too.
+ * Whether `given` is probably a misspelling of `known`. Case, word separators and our header prefix are ignored. A
+ * known name of four or more letters allows one edit; one of seven or more allows two if the first letter matches.
+ * Shorter names allow none, because they would match too many unrelated parameters. A synonym counts too.
  */
 export function isNearMiss(given: string, known: string): boolean {
   const a = letters(given)
@@ -158,7 +166,9 @@ export function letters(name: string): string {
     .toLowerCase()
 }
 
-/** A name without its case, our header prefix and any separators. A leading `_` stays: it marks a library's own name. */
+/**
+ * A name without its case, our header prefix and any separators. A leading `_` stays: it marks a library's own name.
+ */
 export function wordsOf(name: string): string {
   return name
     .toLowerCase()

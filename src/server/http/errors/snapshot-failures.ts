@@ -9,7 +9,7 @@ import { quoted } from './wording.ts'
 
 const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
 
-/** Each is followed by the members that are in the way, if there are any. */
+/** Why no snapshot was taken, by obstacle. For the obstacles in `NAMES_MEMBERS`, the members' names are appended. */
 const OBSTACLES: Readonly<Record<NoSnapshot['obstacle'], string>> = {
   'upgrade-required': 'snapshots need a newer version of Quorate on every member; upgrade these first',
   'membership-change': 'a membership change is in progress; try again when it has finished',

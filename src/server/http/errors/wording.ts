@@ -31,6 +31,6 @@ export function headerTitle(name: string): string {
   return name.replace(/ttl|\b\w/g, (start) => start.toUpperCase())
 }
 
-/** Ends the answer to a read of siblings, and the refusal of too many. */
+/** Advice on resolving siblings. It ends the `detail` of a list of siblings and of the error `too-many-siblings`. */
 export const WAYS_OUT_OF_SIBLINGS =
   'PUT the merged value with the context of a GET in the header Quorate-Context, overwrite them all with Quorate-Context: latest, or keep new data in a bucket with conflict=lww, where the last write wins'

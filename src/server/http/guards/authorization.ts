@@ -16,18 +16,24 @@ declare module 'fastify' {
      * passes `request.principal` to `KvService` or filters its response with `AccessControl.allows`.
      */
     permission?: Permission
-    /** A token with only this lesser permission reaches the route's `preValidation` hook, which must respond. */
+    /**
+     * A lesser permission that suffices for a request that would change nothing. A token that has only this permission
+     * reaches the route's `preValidation` hook, which must respond.
+     */
     permissionWithoutChange?: Permission
   }
   interface FastifyRequest {
-    /** Pass it to `KvService` with every call. */
+    /** The authenticated identity of the caller. Pass it to `KvService` with every call. */
     principal: Principal
   }
 }
 
 const UNDECLARED: Permission = 'admin'
 
-/** Sets `request.principal`. Null if the request may go on. `required` replaces what the route declares. */
+/**
+ * Authenticates the request, sets `request.principal` and checks its permission. Returns null if the request may go on.
+ * `required` replaces the permission that the route declares.
+ */
 export function refusalOfAccess(access: AccessControl, request: FastifyRequest, required?: Permission): Refusal | null {
   request.principal = access.authenticate(access.isEnabled ? bearerToken(request.raw.headers.authorization) : null)
   if (!access.isEnabled) return null
@@ -48,7 +54,10 @@ export function refusalOfAccess(access: AccessControl, request: FastifyRequest, 
   return rejection === null ? null : refusalOfRejected(rejection)
 }
 
-/** A body may take long to arrive, so a route that does not pass through `KvService` is checked again after it. */
+/**
+ * Checks the permission again after the body has arrived, because the token may have been revoked meanwhile. It is for
+ * the routes that do not pass through `KvService`.
+ */
 export function refusalAfterBody(access: AccessControl, request: FastifyRequest): Refusal | null {
   const isAllowed = access.allows(request.principal, routeOf(request).permission, parameter(request, 'bucket'))
   return isAllowed ? null : refusalOfAccess(access, request, routeOf(request).permission)

@@ -10,7 +10,9 @@ import { refusalOfNearMiss } from '../errors/misspellings.ts'
 
 const NARROWING = /^(?:prefix|start|end|keys?|match|pattern|filter|limit|dryrun)$/
 const TRIAL = /^dryrun$/
-/** What clients and proxies add by themselves: cache busters, signatures, campaign tags, and ids of requests and traces. */
+/**
+ * What clients and proxies add by themselves: cache busters, signatures, campaign tags, and ids of requests and traces.
+ */
 const INCIDENTAL = /^(?:_|x-|utm_)/i
 const TRACING =
   /^(?:(?:x|client|parent)?(?:req|request|correlation|trace|span)id|rid|traceparent|tracestate|baggage|b3|sentrytrace)$/
@@ -19,7 +21,10 @@ export function isIncidental(parameter: string): boolean {
   return INCIDENTAL.test(parameter) || TRACING.test(parameter.toLowerCase().replace(/[-_.]/g, ''))
 }
 
-/** `advice` says what the route does, and what to use instead. A route honours the parameters in its schema. */
+/**
+ * Returns a hook that refuses query parameters and body fields that would narrow the request. Parameters in the route's
+ * schema pass. `advice` says what the route does, and what to use instead.
+ */
 export function refuseNarrowing(schema: FastifySchema, advice: string): preValidationHookHandler {
   const honoured = Object.keys((schema.querystring as RequestSchema | undefined)?.properties ?? {})
   const refusalOfQuery = (query: object): Refusal | undefined => {
@@ -38,7 +43,10 @@ export function refuseNarrowing(schema: FastifySchema, advice: string): preValid
   }
 }
 
-/** For a step on one key, which has no parts. `dryRun=false` asks for what the route does, so it passes. */
+/**
+ * Returns a hook that refuses only `dryRun`, for a step on one key, which has no parts. `dryRun=false` asks for what
+ * the route does, so it passes.
+ */
 export function refuseTrial(advice: string): preValidationHookHandler {
   return function checkTrial({ query }, _reply, done) {
     for (const [parameter, value] of Object.entries(query as object)) {
@@ -49,7 +57,10 @@ export function refuseTrial(advice: string): preValidationHookHandler {
   }
 }
 
-/** For a route whose query selects what it destroys. Any unknown parameter may be a filter, or a part of a value. */
+/**
+ * Refuses every unknown parameter that is not incidental, for a route whose query selects what it destroys. The
+ * parameter may be meant as a filter, or be the rest of a value with an unencoded `&`.
+ */
 export function refusalOfUnknownParameter(query: object, honoured: readonly string[], advice: string): Refusal | null {
   const parameter = Object.keys(query).find((name) => !honoured.includes(name) && !isIncidental(name))
   if (parameter === undefined) return null
@@ -71,7 +82,7 @@ function isOneOf(names: RegExp, name: string): boolean {
   return parts.some((part) => names.test(part.replace(/[^a-z0-9]/g, '')))
 }
 
-/** The names at every depth, which `JSON_BODY_LIMITS` bounds. */
+/** Returns the property names at every depth. `JSON_BODY_LIMITS` bounds the recursion. */
 function namesIn(json: unknown): string[] {
   if (typeof json !== 'object' || json === null) return []
   return [...Object.keys(json), ...Object.values(json).flatMap(namesIn)]

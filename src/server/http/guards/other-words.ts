@@ -20,7 +20,10 @@ import { headerTitle, quoted } from '../errors/wording.ts'
 import { HEADER_NAMES, type Option, OPTIONS } from '../options.ts'
 import { isIncidental } from './narrowing.ts'
 
-/** It lacks our prefix, because nodes up to 0.8.0 would refuse it from a client that sends a response's headers back. */
+/**
+ * The response header that names the ignored parameters. It lacks the `Quorate-` prefix, because nodes up to 0.8.0
+ * would refuse it from a client that sends a response's headers back.
+ */
 export const IGNORED_PARAMETERS = 'ignored-parameters'
 const IGNORED_NAMES_MAX = 8
 const IGNORED_NAME_BYTES_MAX = 128
@@ -37,15 +40,15 @@ interface Vocabulary {
   readonly takesQuorum: boolean
   /** Whether `guards/replication-factor.ts` checks `?n=`. */
   readonly checksN: boolean
-  /** By the `letters` of a name. */
+  /** What to send instead of a parameter that is named like a field of the body, by the `letters` of the name. */
   readonly formOfField: ReadonlyMap<string, string>
-  /** By the `wordsOf` a name. */
+  /** What to send instead of another name for an option of a write, by the `wordsOf` that name. */
   readonly formOfOption: ReadonlyMap<string, string>
 }
 
 const ALL_OPTIONS: readonly Option<unknown>[] = Object.values(OPTIONS)
 
-/** The words that stand for one value of an option. */
+/** The names that imply an option's value, each with that value. For example, `nx` means `If-None-Match: *`. */
 const VALUES: ReadonlyMap<string, string> = new Map([
   ...['nx', 'ifabsent', 'ifnotexists', 'xx', 'ifexists'].map((word) => [word, '*'] as const),
   ...['overwrite', 'replace'].map((word) => [word, 'latest'] as const),
@@ -89,7 +92,9 @@ const harmless = new Set<string>()
 const HARMLESS_MAX = 1024
 const HARMLESS_CHARS_MAX = 64
 
-/** Proxies send names such as `X-Range`, so those of standard headers are never compared. */
+/**
+ * The standard headers among our options. They never count as synonyms, because proxies send names such as `X-Range`.
+ */
 const STANDARD_WORDS: ReadonlySet<string> = new Set(
   HEADER_NAMES.filter((name) => !name.startsWith('quorate-')).map(wordsOf),
 )
@@ -97,7 +102,10 @@ const SYNONYM_WORDS: ReadonlySet<string> = new Set(
   ALL_OPTIONS.flatMap(({ synonyms = [] }) => synonyms.map(wordsOf)).filter((word) => !STANDARD_WORDS.has(word)),
 ).add('ttl')
 
-/** For the routes of keys, listings and batches. Unknown headers with our prefix have been refused before. */
+/**
+ * Refuses a header that asks for an option under a name that the route would ignore. It is for the routes of keys,
+ * listings and batches. Unknown headers with our prefix have been refused before.
+ */
 export function refusalOfHeaders(request: FastifyRequest): Refusal | null {
   const { headers } = request.raw
   for (const name in headers) {
@@ -134,7 +142,7 @@ function adviceOnHeader(
   return form === undefined ? null : `send ${form} instead`
 }
 
-/** By the schema of a route, which the HEAD of a GET shares. */
+/** Caches each route's vocabulary by its schema, which a GET route shares with its HEAD route. */
 const vocabularies = new WeakMap<object, Vocabulary>()
 const NO_SCHEMA = {}
 
@@ -173,7 +181,7 @@ function formsOfOptions(names: RouteNames): Map<string, string> {
   return forms
 }
 
-/** Null if the option does not apply to the route. */
+/** Describes how to send the option to this route. Returns null if the option does not apply to the route. */
 function formOf(
   { header = '', parameter = '', field = '', type }: Option<unknown>,
   names: RouteNames,

@@ -59,7 +59,10 @@ export function refusalOfHead({ headers, httpVersionMinor, method, url }: Incomi
   return null
 }
 
-/** `Expect-Cluster` has no `Quorate-` prefix, so that older nodes ignore it instead of refusing the request. */
+/**
+ * Refuses a request whose `Expect-Cluster` names another cluster. The header has no `Quorate-` prefix, so that older
+ * nodes ignore it instead of refusing the request.
+ */
 export function refusalOfCluster(
   node: { readonly clusterId: string | null },
   { headers }: IncomingMessage,
@@ -76,7 +79,10 @@ function unsupportedEncoding(coding: string, advice: string, accepted: string): 
   return new Refusal('unsupported-encoding', detail, { headers: { 'accept-encoding': accepted } })
 }
 
-/** The query parser leaves what it cannot decode as it is; a prefix must not silently mean something else. */
+/**
+ * Whether the query is valid percent-encoded UTF-8. The query parser leaves what it cannot decode as it is, so a
+ * `?prefix=` would silently mean something else.
+ */
 function isDecodable(url: string): boolean {
   const query = url.indexOf('?')
   return query < 0 || decodePart(url.slice(query + 1)) !== null

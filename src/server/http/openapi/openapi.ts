@@ -1,6 +1,6 @@
-// Builds the OpenAPI document from the routes' schemas. The generator is a fastify plugin that must be registered before
-// the routes, and most nodes are never asked for the document. So the routes are only recorded at the start, and the
-// first request declares them again on an application that never listens.
+// Builds the OpenAPI document from the routes' schemas. The generator is a fastify plugin that must be registered
+// before the routes, and most nodes are never asked for the document. So the routes are only recorded at the start, and
+// the first request declares them again on an application that never listens.
 
 import type { FastifyInstance, RouteOptions } from 'fastify'
 import { addBodyExamples } from './body-examples.ts'
@@ -62,7 +62,7 @@ async function describe(routes: readonly RouteOptions[], version: string): Promi
   return Buffer.from(`${JSON.stringify(app.swagger())}\n`)
 }
 
-/** The others keep their order, which is that of the arguments in some generated clients. */
+/** The other parameters keep their order, because some generated clients take their arguments in that order. */
 function putPathParametersFirst(paths: object): void {
   const items = Object.values(paths) as readonly Record<string, { readonly parameters?: { readonly in: string }[] }>[]
   for (const { parameters } of items.flatMap((item) => Object.values(item)))

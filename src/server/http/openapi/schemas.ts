@@ -180,7 +180,9 @@ export const UPDATE_FIELDS = {
 
 const numberOrText = (description: string): TSchema => optional(Type.Union([number(), text()], { description }))
 
-/** The fields of all operations of a batch, besides `op`. One that does not apply to an operation has no effect on it. */
+/**
+ * The fields of all operations of a batch, besides `op`. One that does not apply to an operation has no effect on it.
+ */
 export const OPERATION_FIELDS = {
   bucket: text(`1–${BUCKET_BYTES_MAX} bytes of UTF-8, not percent-encoded.`),
   key: text(`1–${KEY_BYTES_MAX} bytes of UTF-8, not percent-encoded.`),

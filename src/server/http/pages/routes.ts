@@ -1,7 +1,8 @@
 // Serves the web console at /console and the API reference at /docs. The pages hold no data, so they need no token.
 //
-// Any client can store a script under this origin, as a value. The policy therefore admits scripts by a nonce, and not
-// by `'self'`. The names of all other files contain a hash of their content, so browsers may keep them for good.
+// Any client can store a script under this origin, as a value. The Content-Security-Policy therefore admits scripts by
+// a nonce, and not by `'self'`. The names of all other files contain a hash of their content, so browsers may keep them
+// for good.
 
 import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'

@@ -1,8 +1,10 @@
-// GET /, for a client that is no browser: a first write and read, and where to go from there.
+// Answers GET / for clients other than browsers, with the commands for a first write and read, and links to go on from.
 
 import type { FastifyInstance } from 'fastify'
 
-/** Any other Host could mean something to the shell into which the commands are pasted. */
+/**
+ * A Host that is safe to print in a command. Any other could have a special meaning in the shell that runs the command.
+ */
 const PLAIN_HOST = /^[\w.-]+(?::\d+)?$|^\[[\da-f:]+\](?::\d+)?$/i
 
 export function welcomeRoute(app: FastifyInstance, uses: { readonly tls: boolean; readonly tokens: boolean }): void {

@@ -13,7 +13,10 @@ import { decodePart, normalTarget, pathOf } from './key-target.ts'
 /** The route that the plugin adds for OPTIONS. */
 export const PREFLIGHT_ROUTE = '*'
 
-/** It allows the headers that the page asks for, because no list could name every `Quorate-Meta-*`. */
+/**
+ * The CORS options for a granted preflight. They allow whatever headers the page asks for, because no list could name
+ * every `Quorate-Meta-*`.
+ */
 const GRANTED: FastifyCorsOptions = {
   origin: true,
   methods: ['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE'],
@@ -24,7 +27,10 @@ const NOT_GRANTED: FastifyCorsOptions = { origin: false }
 
 const embeddedByAllowedPages = new WeakSet<IncomingMessage>()
 
-/** The request of a `<script>` or `<link>` element has no `Origin`, and names its page only in `Referer`. */
+/**
+ * Whether a page of an allowed origin has made the request. The request of a `<script>` or `<link>` element has no
+ * `Origin`, and names its page only in `Referer`.
+ */
 export function isEmbeddedByAllowedPage(request: IncomingMessage): boolean {
   return embeddedByAllowedPages.has(request)
 }

@@ -19,7 +19,7 @@ export class BodyBudget {
     this.#smallBytesMax = smallBytesMax
   }
 
-  /** `reserved` is what the same body has reserved already. */
+  /** Whether the budget has room for `bytes` more. `reserved` is what the same body has reserved already. */
   fits(bytes: number, reserved = 0): boolean {
     const extra = reserved + bytes <= SMALL_BODY_BYTES ? this.#smallBytesMax : 0
     return this.#bytes + bytes <= this.#bytesMax + extra
@@ -42,8 +42,9 @@ export class BodyBudget {
   }
 
   /**
-   * Calls `send` if the body has room, and returns whether it did. A small body needs none. The reads of one value are
-   * views of the same memory, which they keep from being freed, so that memory is what counts.
+   * Calls `send` if the body has room, and returns whether it did. A small body needs no room. A large one counts with
+   * its whole underlying buffer, which it keeps from being freed. All reads of one value share that buffer, so it
+   * counts once.
    */
   send(response: ServerResponse, body: Uint8Array, send: () => void): boolean {
     const memory = body.length > SMALL_BODY_BYTES && !response.destroyed ? body.buffer : null

@@ -12,7 +12,7 @@ export interface ByteRange {
 
 const SINGLE_RANGE = /^bytes=[\t ,]*(?:(\d+)-(\d*)|-(\d+))[\t ,]*$/i
 
-/** Null: send the whole value. */
+/** Returns the range that the request asks for, or null if the whole value should be sent. */
 export function selectRange(
   headers: IncomingHttpHeaders,
   length: number,

@@ -43,9 +43,10 @@ export interface Validators {
 }
 
 /**
- * `Last-Modified` is the time of the latest write that is shown, and a key can change without a later write. An expiry
- * may uncover an older sibling, so there the date must be the value's own. A counter, set or map changes when an earlier
- * write arrives late or expires, and its date then stays the same.
+ * Whether a key is known not to have changed after `dateMs`. `Last-Modified` is the time of the latest write that is
+ * shown, and a key can change without a later write. In a `siblings` bucket, an expiry may uncover an older sibling, so
+ * the date must equal `Last-Modified`. A counter, set or map changes when an earlier write arrives late or expires, and
+ * its date then stays the same.
  */
 export function isUnchangedSince(
   dateMs: number,

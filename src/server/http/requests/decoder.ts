@@ -1,13 +1,14 @@
-// Bounds what all requests together spend on decoded bodies. The limits of a body keep one decoding short, but hundreds
-// of bodies can arrive in one turn of the event loop, or in one batch. So decoding gets a slice of each turn, and the
-// other bodies wait as bytes, outside the heap. What is decoded counts against a budget until its operation ends.
+// Bounds the time and the heap that all requests together spend on decoding bodies. The limits of a body keep one
+// decoding short, but hundreds of bodies can arrive in one turn of the event loop, or in one batch. So decoding gets a
+// slice of each turn, and the other bodies wait as bytes, outside the heap. What is decoded counts against a budget
+// until its operation ends.
 
 import type { Caller } from '../../service/requests.ts'
 import { BodyBudget } from './body-budget.ts'
 import { bodyBudgetExhausted, overloaded } from '../errors/failures.ts'
 import { DECODING_SLICE_MS } from '../limits.ts'
 
-/** An entry of a list, together with what the coordinator builds from it. */
+/** The estimated heap size of one list entry, together with what the coordinator builds from it. */
 const ENTRY_BYTES = 128
 /** The longest break after a decoding that has far overrun its slice. */
 const REST_MS_MAX = 100
@@ -15,7 +16,7 @@ const REST_MS_MAX = 100
 export class Decoder {
   readonly #budget: BodyBudget
   readonly #bytesMax: number
-  /** The smallest comes first, so that large bodies do not delay the usual ones. */
+  /** The bodies that wait to be decoded, smallest first, so that large bodies do not delay the usual ones. */
   readonly #waiting: { readonly bytes: number; readonly start: () => void }[] = []
   #spentMs = 0
   #isScheduled = false
@@ -60,7 +61,7 @@ export class Decoder {
 
   readonly #nextTurn = (): void => {
     if (this.#spentMs > 2 * DECODING_SLICE_MS) {
-      // A turn accepts only one connection, so many short turns must follow a long one.
+      // Node accepts only one connection per turn of the event loop, so many short turns must follow a long one.
       setTimeout(this.#nextTurn, Math.min(this.#spentMs / 4, REST_MS_MAX))
       this.#spentMs = DECODING_SLICE_MS
       return

@@ -124,7 +124,7 @@ export function readShard(text: string | undefined, code: 'bad-query' | 'bad-bod
   throw new Refusal(code, `shard must be ${SHARD_WANTED} (got ${quoted(text)})`)
 }
 
-/** For a boolean that is only a header or only a query parameter. Absent is false. */
+/** Parses a boolean that is only a header or only a query parameter. An absent one is false. */
 export function readFlag(name: string, text: unknown, code: 'bad-header' | 'bad-query'): boolean {
   if (text === undefined) return false
   const value = typeof text === 'string' ? BOOLEAN.parse(text) : undefined
@@ -152,7 +152,7 @@ export function readPrecondition(headers: IncomingHttpHeaders): Precondition | u
   return { type: 'match', etags: tags === '*' ? '*' : tags.filter((t) => !t.weak).map((t) => t.tag) }
 }
 
-/** Other preferences are ignored, as RFC 7240 requires. */
+/** Whether Prefer has `return=representation`. Other preferences are ignored, as RFC 7240 requires. */
 export function prefersRepresentation(headers: IncomingHttpHeaders): boolean {
   const { prefer } = headers
   if (prefer === undefined) return false

@@ -17,11 +17,19 @@ export type UnparsedUpdate = Omit<UpdateRequest, keyof Changes> & { readonly bod
 const NAMES = ['add', 'set', 'remove']
 const EXAMPLES = '{"add": ["a"], "remove": ["b"]} for a set, or {"set": {"a": 1}, "remove": ["b"]} for a map'
 const DEPTH_MAX = 64
-/** Enough for twice the largest collection, even if every byte is sent as a six-character JSON escape. */
+/**
+ * Limits the body. It holds twice the largest collection, even if every byte is sent as a six-character JSON escape.
+ */
 export const UPDATE_BYTES_MAX: number = 3 << 20
-/** Enough to replace a collection that concurrent writes have taken well beyond its limit. */
+/**
+ * The most elements and fields that an update may name. That is enough to replace a collection that concurrent writes
+ * have taken well beyond its limit.
+ */
 const NAMES_MAX = 5 * ELEMENTS_MAX
-/** The densest JSON, `[],[],…`, has 175,000 items in the bytes of the largest collection. */
+/**
+ * The most array elements and object members in a body. The densest JSON, `[],[],…`, has 175,000 items in the bytes of
+ * the largest collection.
+ */
 const ITEMS_MAX = 200_000
 const LIMITS = {
   depth: DEPTH_MAX + 2,
@@ -30,7 +38,7 @@ const LIMITS = {
   nestedBytes: COLLECTION_BYTES_MAX,
 }
 
-/** Rejects with a `Refusal` if the body is not valid. */
+/** Authorizes an update, parses its body and runs it. Rejects with a `Refusal` if the body is not valid. */
 export async function runUpdate(
   service: KvService,
   decoder: Decoder,
@@ -61,8 +69,9 @@ export function readUpdateBody(body: Uint8Array): Changes {
 }
 
 /**
- * Throws a `Refusal`, as soon as the names and values exceed `bytesMax`. The caller has bounded the depth of the fields.
- * `digitsOf` gives the text of a number in them.
+ * Reads `add`, `set` and `remove` from decoded fields. Throws a `Refusal` if they are malformed, or as soon as the
+ * names and values exceed `bytesMax`. The caller has bounded the depth of the fields. `digitsOf` returns the text of a
+ * number in the fields.
  */
 export function readChanges(
   { add, set, remove }: Fields,
@@ -126,12 +135,13 @@ function tooManyItems(): Refusal {
   return new Refusal('collection-too-large', detail, { fields })
 }
 
-/** A string may be unterminated, which keeps the scan linear. */
+/** Matches a JSON string or number. It also matches an unterminated string, which keeps the scan linear. */
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\[^][^"\\]*)*"?|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/g
 
 /**
- * A double would round long numbers, so each number is replaced by the index of its text in `numbers`. A reviver could
- * get that text too, but takes several times as long. Returns undefined if the body is not JSON.
+ * Parses the body without losing digits. A double would round long numbers, so each number is replaced by the index of
+ * its text in `numbers`. A reviver could get that text too, but takes several times as long. Returns undefined if the
+ * body is not JSON.
  */
 function parseJson(body: Uint8Array, numbers: string[]): unknown {
   try {

@@ -20,7 +20,10 @@ export function wantsEvents({ headers }: Pick<FastifyRequest, 'headers'>): boole
   return (acceptWeight(headers.accept, /^text\/event-stream$/i) ?? 0) > 0
 }
 
-/** JSON leaves these characters as they are, and some libraries split lines at them. */
+/**
+ * Line breaks that events must escape: `JSON.stringify` leaves them as they are, and some libraries split lines at
+ * them.
+ */
 const UNICODE_NEWLINES = /[\u0085\u2028\u2029]/g
 
 /** An event without `json` only updates the reader's last event id. */
@@ -43,7 +46,10 @@ const COMMENT = ':\n\n'
 /** How long the connection may take to accept the end of a stream. */
 const LAST_EVENT_MS = 250
 
-/** A reader is told to wait between this and twice as long, so that those of one node do not return at once. */
+/**
+ * The shortest delay before a reader reconnects. Each reader gets a random delay of up to twice this, so that a node's
+ * readers do not all return at once.
+ */
 const RETRY_MS = 1000
 
 function errorEvent(problem: Problem): string {
@@ -89,7 +95,7 @@ export class EventStream {
   readonly #onEnd: () => void
   #isSending = false
   #isOpen = true
-  /** Set while the reader is behind. */
+  /** Ends the wait for the connection to drain. It is set only while the reader is behind. */
   #stopWaiting: (() => void) | null = null
 
   /** Sends the headers. The caller calls `end` when the client leaves. `onEnd` runs once, however the stream ends. */
@@ -121,7 +127,10 @@ export class EventStream {
     this.#streams.budget.release(events)
   }
 
-  /** Does not wait for the reader. A reader that is behind is disconnected, and discards its incomplete event. */
+  /**
+   * Ends the stream without waiting for the reader. A reader that is behind is disconnected, and discards its
+   * incomplete event.
+   */
   end(problem?: Problem): void {
     if (!this.#isOpen) return
     this.#isOpen = false

@@ -49,7 +49,7 @@ import { quoted } from '../errors/wording.ts'
 
 export interface KeyResponse {
   readonly status: number
-  /** Without Content-Length. */
+  /** All headers except Content-Length, which `sendKeyResponse` adds. */
   readonly headers: HeaderList
   readonly body: Buffer | null
 }
@@ -338,8 +338,8 @@ function problemResponse(headers: HeaderList, problem: Problem): KeyResponse {
 }
 
 /**
- * Formats and sends the answer to a read, and returns its status. Throws `NO_ROOM` if the budget cannot hold it. A single
- * value is sent as it was read, but a list of siblings is a copy, so that is not even built without room.
+ * Formats and sends the answer to a read, and returns its status. Throws `NO_ROOM` if the budget cannot hold it. A
+ * single value is sent as it was read, but a list of siblings is a copy, so it is built only if the budget has room.
  */
 export function sendRead(
   reply: FastifyReply,
@@ -356,8 +356,8 @@ export function sendRead(
 }
 
 /**
- * Like `sendRead`, for a PUT that has asked for the stored values. The write has happened, so without room the
- * preference is not applied.
+ * Like `sendRead`, for a PUT that has asked for the stored values. The write has happened, so if the budget has no room
+ * for the values, the response reports success without them.
  */
 export function sendRepresentation(
   reply: FastifyReply,
@@ -381,7 +381,8 @@ function hasRoomForSiblings(budget: BodyBudget, versions: readonly Version[] | u
 }
 
 /**
- * Node sends a Latin-1 string in one write with the headers. For small bodies that is cheaper than a vectored write.
+ * Bodies up to this size are sent as Latin-1 strings. Node sends a string in one write with the headers, which for
+ * small bodies is cheaper than a vectored write.
  */
 const STRING_BODY_BYTES_MAX = 4096
 

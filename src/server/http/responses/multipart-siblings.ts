@@ -8,13 +8,16 @@ import { formatHttpDate } from '../requests/conditions.ts'
 import type { ReadableDots } from './readable-clock.ts'
 import { addVersionHeaders, type HeaderList, lastModifiedMs, type LiveVersion } from './version-reply.ts'
 
-/** JSON is the default, so it loses a tie: a client that names both can read both. */
+/**
+ * Whether Accept weighs multipart at least as high as JSON. Multipart wins a tie, because a client that names both can
+ * read both, and would get JSON without asking.
+ */
 export function prefersMultipart(accept: string | undefined): boolean {
   const weight = acceptWeight(accept, /^multipart\/(?:mixed|\*)$/i) ?? 0
   return weight > 0 && weight >= (acceptWeight(accept, /^application\/json$/i) ?? 0)
 }
 
-/** `path` is that of the key. */
+/** `path` is the key's URL path, from which each part's Content-Location is built. */
 export function multipartSiblings(
   path: string,
   versions: readonly LiveVersion[],

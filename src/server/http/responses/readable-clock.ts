@@ -9,7 +9,7 @@ import type { NodeApi } from '../../node/api.ts'
 import type { KeyParams } from '../requests/key-target.ts'
 import { CLOCK_BYTES_MAX } from '../limits.ts'
 
-/** Maps a version's id, as in Quorate-Version, to its dot in words. */
+/** Maps a version's id, as in Quorate-Version, to its dot in readable form, such as `node-1:1`. */
 export type ReadableDots = ReadonlyMap<string, string>
 
 export interface ReadableClock {
@@ -17,7 +17,10 @@ export interface ReadableClock {
   readonly dots: ReadableDots
 }
 
-/** `versions` are the ids of the versions in the answer. Undefined without a context of a `siblings` or `lww` key. */
+/**
+ * Decodes a context token for `explain`. `versions` are the ids of the versions in the answer. Returns undefined unless
+ * the token is the context of a key in a `siblings` or `lww` bucket.
+ */
 export async function readableClock(
   node: NodeApi,
   { bucket, key }: KeyParams,

@@ -29,7 +29,10 @@ export function problemOfFastifyError(error: unknown): Problem | null {
 /** With these problems, the node may not know a key's replicas. */
 const UNPLACEABLE: readonly ProblemCode[] = ['not-ready', 'internal']
 
-/** `names` is null if the path of the key could not be decoded. */
+/**
+ * Returns the receipt of a refused request on a key. `names` is null if the key's path could not be decoded, or if the
+ * caller may not read the bucket.
+ */
 export function refusalReceipt(node: NodeApi, names: KeyParams | null, code: ProblemCode): string {
   if (names === null || UNPLACEABLE.includes(code) || !areNames(names) || !node.readiness().ready)
     return emptyReceipt(node)
@@ -38,7 +41,7 @@ export function refusalReceipt(node: NodeApi, names: KeyParams | null, code: Pro
   return emptyReceipt(node, n, node.status.place(bucket, key).ring)
 }
 
-/** Without `n` and `ring`, it is the receipt for a key whose replicas are unknown. */
+/** Returns a receipt that reports no replies. Leave out `n` and `ring` if the key's replicas are unknown. */
 export function emptyReceipt({ name }: NodeApi, n: number = 0, ring: number = 0): string {
   return formatReceipt({ n, required: 0, replied: 0, hinted: 0, durable: 0, guarantee: 'eventual', node: name, ring })
 }

@@ -1,5 +1,5 @@
-// Spreads large responses over turns of the event loop. Hundreds of consumers may get the same page at once, and copying
-// it to all their sockets in one turn would delay heartbeats until the peers take this node for dead.
+// Spreads large responses over turns of the event loop. Hundreds of consumers may get the same page at once, and
+// copying it to all their sockets in one turn would delay heartbeats until the peers take this node for dead.
 
 import { SMALL_BODY_BYTES } from '../limits.ts'
 

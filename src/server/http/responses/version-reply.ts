@@ -27,7 +27,7 @@ function isShown(version: Version): version is LiveVersion {
   return version.content !== null
 }
 
-/** `versions` must not be empty. All nodes choose the same one. */
+/** Returns the version with the greatest timestamp. All nodes choose the same one. `versions` must not be empty. */
 export function newestOf(versions: readonly LiveVersion[]): LiveVersion {
   return versions.reduce((newest, version) => (compareByTimestamp(version, newest) > 0 ? version : newest))
 }
@@ -40,8 +40,9 @@ export function lastModifiedMs(versions: readonly Version[], nowMs: number): num
 }
 
 /**
- * For every response that shows or revalidates stored values. Any client can store HTML or SVG. The sandbox gives it an
- * origin of its own and no scripts, so it cannot call the API from a browser that opens it.
+ * Adds the sandbox headers that every response needs if it shows or revalidates stored values. Any client can store
+ * HTML or SVG. The sandbox gives it an origin of its own and no scripts, so it cannot call the API from a browser that
+ * opens it.
  */
 export function addSandbox(headers: HeaderList): void {
   headers.push('x-content-type-options', 'nosniff')
@@ -50,7 +51,8 @@ export function addSandbox(headers: HeaderList): void {
 
 /**
  * Whether a browser would run the value as a script or apply it as a style sheet, which shows its content to the page
- * that loads it. With `nosniff` that needs `text/css` or a JavaScript type, and all of those have `script` in their name.
+ * that loads it. With `nosniff` that needs `text/css` or a JavaScript type, and all of those have `script` in their
+ * name.
  */
 export function isCode({ content }: LiveVersion): boolean {
   return /(?:^|,)\s*(?:text|application)\/[\w-]*(?:script|css)/i.test(content.contentType)
@@ -124,7 +126,7 @@ export function withDots(siblings: readonly ListedSibling[], dots: ReadableDots)
   return siblings.map(({ version, ...fields }) => ({ version, dot: dots.get(version), ...fields }))
 }
 
-/** Values beyond a total of `bytesMax` are left out, and the client follows their `href`. */
+/** Describes each sibling. Values beyond a total of `bytesMax` are left out, and the client follows their `href`. */
 export function describeSiblings(
   bucket: string,
   key: string,
@@ -143,7 +145,7 @@ export function describeSiblings(
   })
 }
 
-/** `{"detail", "context", "siblings"}`. */
+/** Returns the JSON body that lists a key's siblings: `{"detail", "context", "siblings"}`. */
 export function siblingListing(
   bucket: string,
   key: string,
@@ -157,7 +159,7 @@ export function siblingListing(
   return Buffer.from(`${JSON.stringify({ detail, context, siblings })}\n`)
 }
 
-/** Each character of a header value is one byte. Valid UTF-8 is decoded. */
+/** Decodes a header value, in which each character is one byte, as UTF-8. An invalid one is returned as it is. */
 function textOf(value: string): string {
   const bytes = Buffer.from(value, 'latin1')
   return isUtf8(bytes) ? bytes.toString('utf8') : value

@@ -193,7 +193,8 @@ export function takeBatchBody(
     request.reserveBody = bodies.openFor(reply.raw)
     done()
   })
-  // The schema of the body only documents it, because an error belongs to one operation.
+  // The body's schema is only documentation. Each operation is validated by itself, so that an error fails only that
+  // operation.
   app.setValidatorCompiler<RequestSchema>((route) => (route.httpPart === 'body' ? () => true : compileValidator(route)))
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', (request, _payload, done) => {

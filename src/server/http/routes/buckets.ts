@@ -101,7 +101,8 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       throwIfRejected(service.checkReady())
       const salvage = readFlag('salvage', query.salvage, 'bad-query')
       const all = readFlag('all', query.all, 'bad-query') || salvage ? await node.listAllBuckets(salvage) : null
-      // A token that was revoked meanwhile would get an empty list, which a backup would believe.
+      // A token that was revoked meanwhile would get an empty list, and a backup would conclude that there are no
+      // buckets.
       throwIfRejected(service.access.authorize(principal, 'authenticated', { operation: 'list-buckets' }))
       if (all && all.type !== 'ok') return sendProblem(reply, problemOfBucket(all))
       const buckets = (all?.buckets ?? node.listBuckets())
@@ -286,7 +287,10 @@ function sendSettings(reply: FastifyReply, state: BucketState): FastifyReply {
   return sendJson(reply.header('etag', `"${entityTag(state)}"`), externalSettings(state.settings))
 }
 
-/** The body may not have been validated yet. An unknown preset stays in the result, as an unknown setting does. */
+/**
+ * Returns the settings that a body changes, with aliases resolved and its preset expanded. The body may not have been
+ * validated yet. An unknown preset stays in the result, as an unknown setting does.
+ */
 function changesIn(sent: BucketChangesShape): Partial<BucketSettings> {
   const body = { ...sent }
   for (const [alias, name] of ALIASES) {
@@ -303,7 +307,10 @@ function changesIn(sent: BucketChangesShape): Partial<BucketSettings> {
   return typeof preset === 'string' && Object.hasOwn(PRESETS, preset) ? { ...PRESETS[preset], ...given } : body
 }
 
-/** The schema would only list the modes, none of which is what the sender wants. */
+/**
+ * Refuses a preset's name that is given as the mode. The schema's error would only list the modes, none of which is
+ * what the sender wants.
+ */
 function refusalOfPresetAsMode(bucket: string, body: unknown): Refusal | undefined {
   if (typeof body !== 'object' || body === null) return undefined
   const modes: unknown[] = [Reflect.get(body, 'mode'), Reflect.get(body, 'conflict')]
@@ -319,7 +326,7 @@ function preconditionFailed({ headers }: Pick<FastifyRequest, 'headers'>, curren
   return { code: 'precondition-failed', detail, headers: { etag: `"${etag}"` } }
 }
 
-/** Depends on the state alone, so that every node gives the same tag. */
+/** Returns the ETag of a bucket's settings. It depends on the state alone, so that every node gives the same tag. */
 function entityTag({ settings, configured }: BucketState): string {
   return hexOf(hash64(`${configured} ${JSON.stringify(externalSettings(settings), Object.keys(settings).sort())}`))
 }
@@ -331,8 +338,8 @@ function holds(precondition: Precondition, state: BucketState): boolean {
 }
 
 /**
- * Rewrites the spellings that request options allow to those of the schema. Anything else is left for validation to
- * refuse.
+ * Converts spellings such as `"1h"`, `"512MiB"` and `"none"` in the body to the values that the schema expects.
+ * Anything else is left for validation to refuse.
  */
 function normalizeSpellings(body: unknown): void {
   if (typeof body !== 'object' || body === null) return

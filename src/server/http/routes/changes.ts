@@ -22,7 +22,7 @@ export const CHANGES_PATH = '/v1/changes/'
 export const CHANGES_ROUTE: string = `${CHANGES_PATH}:bucket`
 
 export interface ChangesRouteDeps extends WatchRouteDeps {
-  /** Also logs an error that is a bug. */
+  /** Maps a thrown error to its problem, and logs the error if it is a bug. */
   readonly problemOf: (error: unknown, request: FastifyRequest) => Problem
 }
 
@@ -156,7 +156,7 @@ async function serve(
 
 const IDLE_MS_MIN = 100
 
-/** What a stream asks of its feed. */
+/** The arguments with which a stream requests its next page from the feed. */
 interface NextPage {
   readonly cursor: string | null
   readonly waitMs: number

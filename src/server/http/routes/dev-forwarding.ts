@@ -1,5 +1,5 @@
-// Passes a request of a dev route on to all other members. It goes to their client ports, so it also crosses a link that
-// has been cut. A forwarded request is never forwarded again.
+// Passes a request of a dev route on to all other members. It goes to their client ports, so it also crosses a link
+// that has been cut. A forwarded request is never forwarded again.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FastifyRequest } from 'fastify'
@@ -26,9 +26,9 @@ export const FORWARDING_HEADERS: TObject = Type.Object({
 export interface Change<Schema extends TSchema> {
   readonly body: object
   readonly applyHere: () => void
-  /** The form of a member's state. */
+  /** The schema of the state that a member returns for a GET of the route. */
   readonly schema: Schema
-  /** Judges by this node's own state, and by these states of the other members. */
+  /** Whether the change has taken effect, given this node's own state and the states of the other members. */
   readonly isInEffect: (others: readonly Static<Schema>[]) => boolean
 }
 
@@ -54,7 +54,7 @@ export class DevForwarding {
 
   /**
    * Applies a change here and then on the other members, and waits until it is in effect on those that have confirmed
-   * it. Resolves with the other members.
+   * it. Resolves with the names of the members that did not confirm it.
    */
   async put<Schema extends TSchema>(request: FastifyRequest, change: Change<Schema>): Promise<string[]> {
     // A bad header must be refused before anything has changed.

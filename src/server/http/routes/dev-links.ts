@@ -78,7 +78,10 @@ export function devLinksRoutes(
   })
 }
 
-/** Whether each of these links is down exactly if it is cut. A link counts only if both its ends are among the members. */
+/**
+ * Whether both ends of each link see it as down if it is cut, and as up otherwise. A link is skipped unless both its
+ * ends are in `members`.
+ */
 function areNoticed(pairs: DevLinks['cut'], members: readonly MemberLinks[]): boolean {
   return pairs.every((pair) => {
     const [a, b] = members.filter(({ name }) => pair.includes(name))

@@ -1,4 +1,5 @@
-// /v1/dev/replica/{bucket}/{key} (dev mode only): shows the receiving node's own copy of a key, or makes it lose that.
+// /v1/dev/replica/{bucket}/{key} (dev mode only): shows the receiving node's own copy of a key, or makes the node lose
+// that copy.
 
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'

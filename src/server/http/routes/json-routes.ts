@@ -28,7 +28,10 @@ export interface JsonRoute<Shape extends RouteGenericInterface>
   readonly summary: string
   readonly permission: Permission
   readonly permissionWithoutChange?: Permission
-  /** Marks a route that cannot be undone. It is the advice for a request that asks for a part or a trial of it. */
+  /**
+   * Set on a route that cannot be undone. A request that asks for only a part of its effect, or for a dry run, is
+   * refused with this advice (`guards/narrowing.ts`).
+   */
   readonly ifNarrowed?: string
   /** The success response. Its status is 204 if it has no body, and otherwise 200. */
   readonly answer: ResponseDoc

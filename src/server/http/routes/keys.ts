@@ -96,7 +96,10 @@ export interface KeyRouteDeps {
   readonly shed: (request: FastifyRequest, reply: FastifyReply) => void
 }
 
-/** No route has a schema for this type. Fastify caches the parser of a registered type, but not a catch-all one. */
+/**
+ * The Content-Type that fastify sees for every body on these routes. No route has a schema for it, so the body is not
+ * validated. It is a registered type because fastify caches the parser of such a type, but not a catch-all parser.
+ */
 const OPAQUE_TYPE = 'application/x-opaque'
 
 export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
@@ -172,7 +175,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   // Buckets that are not atomic ignore the Idempotency-Key of a DELETE, even a malformed one.
   const isAtomic = ({ params, raw }: HttpKeyRequest): boolean =>
     service.checkReady(arrivedBeforeDrain(raw)) === null && node.getBucket(params.bucket).settings.conflict === 'atomic'
-  // The bucket may become atomic before the delete starts, so one that may be hedged always keeps its options.
+  // The bucket may become atomic before the delete starts, so a delete that may be hedged always keeps its options.
   const parseDelete = (request: HttpKeyRequest): DeleteRequest =>
     'quorate-hedge-generation' in request.raw.headers ||
     'quorate-fence' in request.raw.headers ||

@@ -1,5 +1,5 @@
-// A page of a listing as JSON Lines: one line that describes the page, and then the keys as an export has them. A command
-// can copy those bytes to its file without parsing them.
+// A page of a listing as JSON Lines: one line that describes the page, and then the keys as an export has them. A
+// command can copy those bytes to its file without parsing them.
 
 import { PAGE_OF_LINES_TYPE, type PageHead } from '../../../support/export-record.ts'
 import type { PageResult } from '../../service/requests.ts'

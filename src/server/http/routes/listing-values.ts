@@ -2,8 +2,8 @@
 // from a snapshot brings its values along.
 //
 // Invariant: the page ends before the first key that it cannot hold, because of its size, the deadline or a failed
-// read, and its cursor is then the position after the key before. So no key is skipped, and every page makes progress
-// or is an error.
+// read, and its cursor is then the position after the preceding key. So no key is skipped, and every page makes
+// progress or is an error.
 
 import type { KvService } from '../../service/kv-service.ts'
 import { OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
@@ -25,10 +25,16 @@ export interface ListingValuesDeps {
 /** An encoded item, `gone` if the key has lost its value since it was listed, or why it could not be read. */
 type Read = Buffer | 'gone' | Problem
 
-/** Nothing is known about the size of the values yet, and a page holds only a few large ones. */
+/**
+ * How many reads run at once at first. It is low because the values' sizes are not known yet, and a page holds only a
+ * few large values.
+ */
 const WINDOW_INITIAL = 4
 
-/** `page` must have `cursors`. `beganAtMs` is when the request began, by `performance.now()`. Returns the JSON body. */
+/**
+ * Returns the JSON body of the page with its values. `page` must have `cursors`. `beganAtMs` is when the request began,
+ * by `performance.now()`.
+ */
 export async function pageWithValues(
   deps: ListingValuesDeps,
   request: ListRequest,
@@ -45,7 +51,9 @@ export function flagsOf({ resyncing, mayLackKeys, partial, found }: PageResult):
   return { resyncing, mayLackKeys, partial, snapshot: found && true }
 }
 
-/** Stops at the first item that does not fit. */
+/**
+ * Encodes the values that a snapshot's page has brought along. Stops when the page is full or the budget has no room.
+ */
 function encodeFound(
   { reserve }: ListingValuesDeps,
   bucket: string,
@@ -64,7 +72,7 @@ function encodeFound(
   return reads
 }
 
-/** A key that was not read, because the page ends before it, has no entry. */
+/** Reads and encodes the keys' values. A key that was not read, because the page ends before it, has no entry. */
 async function readAll(
   { service, scheduler, reserve }: ListingValuesDeps,
   request: ListRequest,

@@ -56,7 +56,7 @@ export class MemberPorts {
     await this.#agent?.agent.destroy()
   }
 
-  /** The certificate may be reloaded while the node runs. */
+  /** Returns an agent that trusts this node's current certificate, which may be reloaded while the node runs. */
   async #currentAgent(): Promise<Agent> {
     const { Agent } = await import('undici')
     const own = this.#ownCertificate()

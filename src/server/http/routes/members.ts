@@ -75,7 +75,10 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     return outcome.type === 'ok' ? outcome.plan : sendProblem(reply, problemOfMembers(outcome))
   }
 
-  /** An omitted attribute keeps its current value, or its pending value if a change is in progress. */
+  /**
+   * Builds a change of weight or zone. An omitted attribute keeps its current value, or its pending value if a change
+   * is in progress.
+   */
   const setting = (member: string, { weight, zone }: Static<typeof attributesBody>): Change => {
     const known = node.status.cluster().members.find((one) => one.name === member)
     if (!known) throw unknownMember(member)
@@ -87,7 +90,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     }
   }
 
-  /** An unreachable member cannot hand off its data, so it is removed instead of leaving. */
+  /** Builds a replacement. An unreachable member cannot hand off its data, so it is removed instead of leaving. */
   const replacing = (member: string, replacement: string, isForced: boolean): Change => {
     const { members, change: inProgress } = node.status.cluster()
     const place = members.find((one) => one.name === member)

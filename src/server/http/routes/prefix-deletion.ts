@@ -43,7 +43,10 @@ const DeletedJson = Type.Object({
   hintsPending: optional(flag('True on the last page if writes were waiting as hints, so keys may come back.')),
 })
 
-/** Each restricts the delete of one key, so ignoring it would delete what its sender meant to keep. */
+/**
+ * Headers that restrict the delete of one key. They are refused here, because ignoring them would delete what the
+ * sender meant to keep.
+ */
 const KEY_HEADERS = ['if-match', 'if-none-match', 'if-unmodified-since', 'quorate-context', 'quorate-lease-token']
 
 const PARAMETERS = Object.keys(PrefixQuery.properties)

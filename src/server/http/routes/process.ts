@@ -116,7 +116,10 @@ export function processRoutes(
   })
 }
 
-/** The id itself is not shown without a token, because it seeds the seal of contexts. */
+/**
+ * Returns a hash of the cluster's id. The id itself is not shown without a token, because it seeds the seal of
+ * contexts.
+ */
 function fingerprintOf(clusterId: string | null): string | null {
   return clusterId === null ? null : createHash('sha256').update(clusterId).digest('hex').slice(0, 16)
 }

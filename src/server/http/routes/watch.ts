@@ -81,12 +81,15 @@ function isState(result: WatchResult): result is WatchedState {
   return result.type === 'found' || result.type === 'not-found'
 }
 
-/** The client may know the state by the ETag of a duplicate attempt of its write. */
+/** Whether `id` names this state. It may also be the ETag of a duplicate attempt of the write that made the state. */
 function isKnown(state: WatchedState, id: string | undefined): boolean {
   return id === idOf(state) || (id !== undefined && state.type === 'found' && state.aliases?.get(id) === state.etag)
 }
 
-/** Answers a long poll. A 304 rests on a read at the end of the wait, since the node may have just been cut off. */
+/**
+ * Answers a long poll. It reads the key again before it sends a 304 at the end of the wait, because the node may have
+ * just been cut off from the other replicas and missed a change.
+ */
 function polling(
   { node, streams, request, reply, after, close, readAgain, onSent }: Exchange,
   waitMs: number,
@@ -129,16 +132,19 @@ function polling(
   }
 }
 
-/** The watchers of a key share each state, and so its event. */
+/** Caches the encoded event of each state, which all watchers of its key share. */
 const events = new WeakMap<WatchedState, Buffer>()
 
-/** The stream starts after the first read, so that a failure can set the HTTP status. A slow reader skips states. */
+/**
+ * Answers with a stream of events. The stream starts after the first read, so that a failure can set the HTTP status. A
+ * slow reader skips states.
+ */
 function streaming({ streams, request, reply, after, close, onSent }: Exchange): Responder {
   const { bucket, key } = request.params
   let stream: EventStream | null = null
   let lastId = after
   let latest: WatchedState | null = null
-  /** A reader needs an id, or its next request would not count as resuming. */
+  /** Whether the reader has an event id. Without one, its next request would not count as resuming the stream. */
   let hasId = Boolean(request.headers['last-event-id'])
   let isSending = false
   let isGone = false
