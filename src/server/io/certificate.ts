@@ -34,7 +34,7 @@ export function parseCertificate(cert: Buffer, key: Buffer, certPath: string, ke
   return { cert, key, leaf, path, expiresAtMs: Math.min(...path.map(({ validToDate }) => validToDate.getTime())) }
 }
 
-/** Says which certificate of the path clients refuse for its dates, or returns null. */
+/** Describes the first certificate of the path that has expired or is not valid yet. Returns null if all are valid. */
 export function whyInvalid({ leaf, path }: Certificate, now: Date): string | null {
   const invalid = path.find((one) => !isValidAt(one, now))
   if (invalid === undefined) return null
@@ -58,7 +58,10 @@ function isValidAt({ validFromDate, validToDate }: X509Certificate, now: Date): 
   return validFromDate <= now && now <= validToDate
 }
 
-/** A self-signed certificate ends the path. Of several certificates of one issuer, the one that expires last counts. */
+/**
+ * Returns `last`, followed by its chain of issuers. A self-signed certificate ends the path. Of several certificates of
+ * one issuer, the one that expires last counts.
+ */
 function pathOf(last: X509Certificate, chain: readonly X509Certificate[]): X509Certificate[] {
   const others = chain.filter(({ fingerprint256 }) => fingerprint256 !== last.fingerprint256)
   const [issuer] = others

@@ -46,7 +46,10 @@ export async function prepareDirectory(path: string): Promise<void> {
   }
 }
 
-/** The lock does not protect a link's target from another node, and removing the link would not erase its data. */
+/**
+ * Throws if a data file that the node needs is a symbolic link. The lock does not protect a link's target from another
+ * node, and removing the link would not erase its data.
+ */
 function refuseLinks(path: string, entries: readonly Dirent[]): void {
   const links = entries.filter((entry) => entry.isSymbolicLink() && DATA_FILE.test(entry.name))
   const needed = links.find(({ name }) => !KEPT_FOR_OPERATOR.test(name))
@@ -85,7 +88,10 @@ export async function restrictPermissions(path: string): Promise<PermissionRepor
   return { restricted, exposed }
 }
 
-/** False if the mode cannot be changed: the file has another owner, or the file system has no modes. */
+/**
+ * Removes group and other permissions. Resolves with false if the mode cannot be changed: the file has another owner,
+ * or the file system has no modes.
+ */
 function restrict(path: string, mode: number): Promise<boolean> {
   return chmod(path, mode & 0o7777 & ~GROUP_AND_OTHERS).then(
     () => true,

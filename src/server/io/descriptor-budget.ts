@@ -3,7 +3,7 @@
 
 import { readdirSync } from 'node:fs'
 
-/** For WAL segments, checkpoints, directory listings, the listeners, DNS lookups and reads of /proc. */
+/** The descriptors set aside for WAL segments, checkpoints, directory listings, listeners, DNS lookups and /proc. */
 const RESERVED = 32
 /** The number of descriptors assumed to be open if the system does not report it. Node itself holds about 20. */
 const OPEN_AT_START = 32
@@ -43,7 +43,10 @@ export function descriptorBudget(
   return { clientConnectionsMax: Math.max(CONNECTIONS_MIN, clients), peerConnectionsMax, openValueFilesMax }
 }
 
-/** Call it before any TCP socket is open: the diagnostic report looks up the name of each one. */
+/**
+ * Returns the process's limit on descriptors, and how many are open. Call it before any TCP socket is open, because
+ * Node's diagnostic report looks up the host name of each socket.
+ */
 export function processDescriptors(): Descriptors {
   // The report is Node's only portable way to read a resource limit.
   const report: { userLimits?: { open_files?: { soft?: unknown } } } = process.report.getReport()

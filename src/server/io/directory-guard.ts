@@ -1,10 +1,11 @@
 // Notices that the data directory's path no longer leads to this node's files. Writes to open files still succeed then,
 // but the next start would not find them, and a change by name could hit files that are not this node's.
 //
-// A file that is missing from this node's own directory is left to the storage, which writes it again. A directory that
-// is gone or replaced, and a replaced file, are an obstacle: every change waits until that has ended. Failing the change
-// would stop the node, whose memory may have the last copy of the data. For the same reason, an error is an obstacle too
-// while files are missing. Changes also wait while another process has the lock, or until the lock's lease is renewed.
+// A file that is missing from this node's own directory is reported to the storage, which writes it again. A directory
+// that is gone or replaced, or a replaced file, is an *obstacle*: every change of the files waits until the obstacle is
+// gone. Failing the change would stop the node, whose memory may have the last copy of the data. For the same reason,
+// an I/O error is an obstacle too while files are missing. Changes also wait while another process has the lock, or
+// until the lock's lease is renewed.
 //
 // Invariant: a check that fails for another cause, such as EIO or EMFILE, proves nothing.
 
@@ -21,7 +22,10 @@ import { reasonOf, systemCode } from './system-error.ts'
 
 /** The files that recovery reads. The operator may delete the kinds that neither pattern matches. */
 const RECOVERED_FILE = /^(?:manifest|(?:log|checkpoint)-\d+)$/
-/** There may be thousands, and every read verifies its value, so these are only looked for in the listing. */
+/**
+ * Value files are only looked for in the directory's listing, because there may be thousands, and every read verifies
+ * its value anyway.
+ */
 const VALUE_FILE = /^values-\d+$/
 /** Time for a command such as `rm -r` to finish, before new files appear in its way. */
 const SETTLE_MS = 200
@@ -33,13 +37,13 @@ export class DirectoryGuard implements FileWatch {
   readonly #directory: OwnFile
   readonly #watchdog: DiskWatchdog
   readonly #lease: LockLease
-  /** By name. */
+  /** The files that this node has opened, by name. */
   readonly #files = new Map<string, OwnFile>()
   /** The files that the storage has been told about, and has not written again yet. */
   readonly #reported = new Set<OwnFile>()
-  /** Null unless the storage is listening. */
+  /** Tells the storage which files are missing. Null before `start` and after `stop`. */
   #onMissing: ((names: readonly string[]) => void) | null = null
-  /** Set while the directory or a file is not this node's. */
+  /** The obstacle while the directory, its lock or a file is not this node's own. Null otherwise. */
   #displacement: WriteObstacle | null = null
   /** The errors of the changes that are waiting, by change. */
   readonly #failures = new Map<unknown, WriteObstacle>()
@@ -85,7 +89,7 @@ export class DirectoryGuard implements FileWatch {
     this.#reported.clear()
   }
 
-  /** Call it when a file has been opened. `handle` is given for a new WAL segment. */
+  /** Starts to watch a file that has just been opened. `handle` is given for a new WAL segment. */
   expect(name: string, isNew: boolean, handle: FileHandle | null): OwnFile {
     const file = (isNew ? undefined : this.#files.get(name)) ?? new OwnFile(this.#watchdog, handle)
     this.#files.set(name, file)
@@ -109,7 +113,10 @@ export class DirectoryGuard implements FileWatch {
     })
   }
 
-  /** Runs a call that goes by name, once the directory and these files are this node's. It may be repeated. */
+  /**
+   * Runs a call that finds its files by path, once the directory and the files in `names` are this node's own. `call`
+   * may run more than once.
+   */
   async change<T>(names: readonly string[], call: () => Promise<T>): Promise<T> {
     try {
       for (;;) {
@@ -128,7 +135,10 @@ export class DirectoryGuard implements FileWatch {
     }
   }
 
-  /** Handles the error of a write or sync, which must never be repeated. It rejects once the node may stop. */
+  /**
+   * Handles the error of a write or sync, which must never be repeated. It always rejects, which may stop the node, but
+   * if the directory lacks data it first waits for `stop` or a takeover.
+   */
   readonly onWriteError = async (error: unknown): Promise<never> => {
     await this.#noteFailure(error, error, null)
     for (;;) await this.#untilNextCheck()
@@ -145,7 +155,7 @@ export class DirectoryGuard implements FileWatch {
     this.#failures.set(change, { cause: `files are missing, and writing fails (${reasonOf(error)})`, remedy })
   }
 
-  /** Null if an open file may be written now. */
+  /** Resolves when open files may be written again. Returns null if they may be written now. */
   untilWritable(): Promise<void> | null {
     if (this.#displacement === null && this.#lease.isCurrent && !this.#lease.hasRival) return null
     return this.change([], () => Promise.resolve())
@@ -168,7 +178,10 @@ export class DirectoryGuard implements FileWatch {
     this.#nextCheck = Promise.withResolvers()
   }
 
-  /** Checks the directory, these files and the lease. It makes one call at a time, to hold one thread of a hung disk. */
+  /**
+   * Checks the directory, these files and the lease. It makes one system call at a time, so that a hung disk blocks
+   * only one thread.
+   */
   async confirm(names: readonly string[]): Promise<void> {
     await this.#directory.check(this.#path)
     for (const name of this.isInPlace ? names : []) {

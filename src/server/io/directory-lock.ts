@@ -2,13 +2,14 @@
 // moment that process dies, however it dies. On the holder's kernel, a stale lock is therefore known for certain and
 // taken over at once, without trusting process ids.
 //
-// On a network volume, the socket refuses every other host too. A lock of another kernel is therefore taken over only
-// once its heartbeat has stopped. Its holder may merely be frozen, so the new holder then waits until the old one's
-// lease has ended (`lock-lease.ts`). A lock without a heartbeat is judged by its socket alone.
+// On a network volume, the socket also refuses connections from other hosts while its holder is alive. A lock of
+// another kernel is therefore taken over only once its heartbeat has stopped. Its holder may merely be frozen, so the
+// new holder then waits until the old one's lease has ended (`lock-lease.ts`). A lock without a heartbeat is judged by
+// its socket alone.
 //
 // Invariant: locks are numbered, a number is taken by link(2) only after the one before was seen dead, and the highest
-// is never removed. Of all processes that find the same dead lock, one takes the next number, and a late one sees that
-// it was overtaken. A lock's heartbeat begins before the link and ends with the release.
+// is never removed. Of all processes that find the same dead lock, one takes the next number, and a slower one sees
+// that a higher number exists. A lock's heartbeat begins before the link and ends with the release.
 
 import { randomBytes } from 'node:crypto'
 import { chmod, link, lstat, readdir, rm } from 'node:fs/promises'
@@ -25,13 +26,16 @@ import { describeCode, errnoOf, systemCode } from './system-error.ts'
 
 export interface DirectoryLock {
   readonly number: number
-  /** The inode of its socket. The socket keeps that in use, so a later lock of the same number has another one. */
+  /**
+   * The inode of its socket. The open socket keeps the inode in use, so a later lock with the same number has a
+   * different inode.
+   */
   readonly inode: bigint
   /** The name of its heartbeat's file. */
   readonly heartbeat: string
   /** Whether it was taken from a holder on another kernel, which may only have been frozen. */
   readonly isFromOtherKernel: boolean
-  /** It may be called repeatedly, and never rejects. */
+  /** Releases the lock. It may be called repeatedly, and never rejects. */
   release(): Promise<void>
 }
 
@@ -55,7 +59,8 @@ const NAME_BYTES_MAX = 28
 const UNSUPPORTED_CODES = ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EPERM', 'EINVAL'] as const
 
 /**
- * Creates the directory if it is missing. Rejects with `config` if a running process holds it, or if it cannot be used.
+ * Locks the directory, and creates it if it is missing. Rejects with `config` if a running process holds it, or if it
+ * cannot be used.
  */
 export async function lockDirectory(path: string, options: LockOptions = {}): Promise<DirectoryLock> {
   await prepareDirectory(path)
@@ -66,7 +71,10 @@ export async function lockDirectory(path: string, options: LockOptions = {}): Pr
   }
 }
 
-/** Rejects with `config` if a running process holds the directory, and otherwise with the system's error. */
+/**
+ * Locks a directory that exists. Rejects with `config` if a running process holds it, and with the system's error for
+ * other failures.
+ */
 export async function lockExisting(path: string, options: LockOptions): Promise<DirectoryLock> {
   const alias = await shortPath(path, NAME_BYTES_MAX)
   try {
@@ -112,7 +120,7 @@ async function acquire(path: string, base: string, options: LockOptions): Promis
 
 type TakenLock = Omit<DirectoryLock, 'isFromOtherKernel'>
 
-/** Null if another process has taken this number or a higher one. */
+/** Takes the lock with this number. Returns null if another process has taken this number or a higher one. */
 async function take(path: string, base: string, number: number, watchdog: DiskWatchdog): Promise<TakenLock | null> {
   const mine = `${base}/.taking.${process.pid}.${randomBytes(4).toString('hex')}`
   const server = await listen(mine)
@@ -136,7 +144,9 @@ async function take(path: string, base: string, number: number, watchdog: DiskWa
   }
 }
 
-/** Removes the earlier locks and all other heartbeats. If there is a later lock, it removes this one and returns false. */
+/**
+ * Removes the earlier locks and all other heartbeats. If there is a later lock, it removes this one and returns false.
+ */
 async function clearOthers(path: string, taken: number, ownHeartbeat: string): Promise<boolean> {
   const remove = (name: string): Promise<void> => rm(join(path, name), { force: true })
   const names = await readdir(path)
@@ -182,7 +192,10 @@ function listen(path: string): Promise<Server> {
   })
 }
 
-/** Rejects if there is no way to tell, as with another user's lock: it may be live, so it is never taken over. */
+/**
+ * Whether a running process listens on the lock's socket. Rejects if there is no way to tell, as with another user's
+ * lock, which may be live and so is never taken over.
+ */
 async function isHeld(path: string, base: string, name: string): Promise<boolean> {
   const error = await new Promise<Error | null>((resolve) => {
     const socket = createConnection(`${base}/${name}`)
@@ -199,7 +212,7 @@ async function isHeld(path: string, base: string, name: string): Promise<boolean
   throw await directoryFailure(path, error, join(path, name))
 }
 
-/** False if the name is taken. */
+/** Creates a hard link. Returns false if the name `to` is taken. */
 async function linked(from: string, to: string): Promise<boolean> {
   try {
     await link(from, to)

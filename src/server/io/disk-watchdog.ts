@@ -27,7 +27,7 @@ export class DiskWatchdog {
   #earlier: Calls[] = []
   #isHung = false
 
-  /** Changes only at a tick. */
+  /** Whether a call has been in progress for `HUNG_AFTER_MS`. It changes only at a tick. */
   get isHung(): boolean {
     return this.#isHung
   }
@@ -37,7 +37,10 @@ export class DiskWatchdog {
     return this.#earlier.some(({ running }) => running > 0)
   }
 
-  /** Returns `call`, which must have just begun. Its error is named before the caller sees it. */
+  /**
+   * Times `call`, which must have just begun, and returns it. Its error passes through `nameError` before the caller
+   * sees it.
+   */
   timed<T>(call: Promise<T>): Promise<T> {
     const calls = this.#current
     calls.running++

@@ -1,8 +1,8 @@
 // The Disk port on one directory of a real file system. It never retries a failed write, but it does wait for a free
 // file descriptor, because nothing has been attempted at that point.
 // Invariants: a rejected append either leaves the file unchanged or makes every later append fail; a sync covers every
-// append that was called before it; the watchdog times every system call; nothing is written while the guard
-// finds the directory or a file replaced, or the lock in other hands.
+// append that was called before it; the watchdog times every system call; nothing is written while the guard finds the
+// directory or a file replaced, or the lock held by another process.
 
 import { constants, type Dirent, read, write, writev } from 'node:fs'
 import { type FileHandle, readdir, rename, rm, statfs } from 'node:fs/promises'
@@ -46,7 +46,7 @@ const FLAGS: Readonly<Record<OpenMode, number>> = {
 
 /**
  * A disk without appends is synced at this interval, so that a hang shows before a client writes. The lock's heartbeat
- * gives it something to write.
+ * gives the sync something to write.
  */
 const PROBE_MS = 10_000
 
@@ -121,7 +121,7 @@ export class FileDisk implements Disk {
   async #probe(): Promise<void> {
     this.#idleMs = 0
     if (this.#guard.obstacle !== null) return
-    // A failed sync is reported once to each descriptor, so the probe must not use that of `syncDirectory`.
+    // A failed sync is reported once to each descriptor, so the probe must not share the descriptor of `syncDirectory`.
     await this.#watchdog.timed(syncFolder(this.#path))
   }
 
@@ -129,7 +129,10 @@ export class FileDisk implements Disk {
     return this.#watchdog.isHung
   }
 
-  /** True within a second of a hang's beginning, and for moments on any busy disk. */
+  /**
+   * Whether a call from before the watchdog's last tick is still in progress. That is true within a second of a hang's
+   * beginning, and for moments on any busy disk.
+   */
   get isLate(): boolean {
     return this.#watchdog.isLate
   }
@@ -211,9 +214,10 @@ export class FileDisk implements Disk {
 }
 
 /**
- * Blocks are counted in fragments. `bsize` is only the preferred size of a transfer, and on virtiofs, NFS or ZFS it can
- * be hundreds of times larger. Early releases of Node 24 report no `frsize`. A size of 0 means that there is none, as
- * on ramfs, an unlimited tmpfs and many FUSE file systems.
+ * Converts the result of statfs to bytes. Blocks are counted in fragments (`frsize`). `bsize` is only the preferred
+ * size of a transfer, and on virtiofs, NFS or ZFS it can be hundreds of times larger. Early releases of Node 24 report
+ * no `frsize`. A total of 0 blocks means that the file system reports no size, as on ramfs, an unlimited tmpfs and many
+ * FUSE file systems.
  */
 export function spaceOf(stats: { bsize: number; frsize?: number; bavail: number; blocks: number }): Space {
   if (stats.blocks === 0) return { free: Infinity, total: Infinity }
@@ -224,8 +228,8 @@ export function spaceOf(stats: { bsize: number; frsize?: number; bavail: number;
 const LIMIT_CODES: readonly unknown[] = ['EDQUOT', 'EFBIG']
 
 /**
- * An exhausted quota or file size limit is a full disk to the caller: nothing is broken, and the write may succeed
- * later.
+ * Turns an exhausted quota or file size limit into ENOSPC. To the caller both are like a full disk: nothing is broken,
+ * and the write may succeed later.
  */
 function asNoSpace(error: unknown): unknown {
   if (!(error instanceof Error && LIMIT_CODES.includes(systemCode(error)))) return error

@@ -1,6 +1,6 @@
-// Finds what a name that is to be written stands for. `realpath` does not suffice: it fails on a link whose target does
-// not exist yet, and it turns /dev/stdout into the file behind it, which must be written through its descriptor and
-// never replaced.
+// Follows the symbolic links of an output path, to find the file or descriptor that will be written. `realpath` does
+// not suffice: it fails on a link whose target does not exist yet, and it turns /dev/stdout into the file behind it,
+// which must be written through its descriptor and never replaced.
 
 import { readlink, realpath } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, sep } from 'node:path'
@@ -12,7 +12,7 @@ export type LinkTarget =
   /** A descriptor of another process, such as /proc/1/fd/1. */
   | { readonly type: 'foreign-descriptor' }
 
-/** As in Linux. */
+/** The most symbolic links that are followed, as in Linux. */
 const LINKS_MAX = 40
 const DESCRIPTOR = /^\/(?:dev|proc\/(\d+|self)(?:\/task\/\d+)?)\/fd\/(\d{1,9})$/
 

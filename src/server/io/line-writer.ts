@@ -3,7 +3,8 @@
 // retried; beyond the bound they are dropped. pino's own destination does not fit: it throws on ENOSPC, stops for good
 // on EPIPE, and blocks the event loop on a stalled pipe. Invariant: lines come out whole and in order.
 //
-// A synchronous write to a hung disk would block the event loop, so a file on a disk that is late is written by a thread.
+// A synchronous write to a hung disk would block the event loop. So if the output is a file on a disk that has a slow
+// call in progress (`FileDisk.isLate`), lines are written through the thread pool.
 
 import { fstatSync, statSync, write, writeSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -28,7 +29,10 @@ export class LineWriter {
     this.#fd = fd
   }
 
-  /** `isLate` tells whether the disk of `directory` may be hung. It matters only if the output is a file on that disk. */
+  /**
+   * Makes writes use the thread pool while `isLate` says that the disk of `directory` may be hung. It has no effect
+   * unless the output is a file on that disk.
+   */
   avoidHungDisk(directory: string, isLate: () => boolean): void {
     const output = fstatSync(this.#fd)
     if (output.isFile() && output.dev === statSync(directory, { throwIfNoEntry: false })?.dev) this.#mayHang = isLate

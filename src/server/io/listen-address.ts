@@ -15,7 +15,9 @@ const WILDCARD = new BlockList()
 WILDCARD.addAddress('0.0.0.0', 'ipv4')
 WILDCARD.addAddress('::', 'ipv6')
 
-/** The private ports above the range from which Linux takes those of outgoing connections and of port 0. */
+/**
+ * The lowest port that `choosePort` picks. Linux takes the ports of outgoing connections and of port 0 from below it.
+ */
 const CHOSEN_PORT_MIN = 61_000
 const CHOSEN_PORTS = 65_536 - CHOSEN_PORT_MIN
 let portsTried = randomInt(CHOSEN_PORTS)

@@ -1,7 +1,7 @@
 // Shows other hosts that the holder of a directory's lock is running, because they cannot reach its socket. The holder
-// changes the time of an empty file every second. The file's name carries the lock's number and the holder's boot id,
-// so neither the file nor a beat needs a block of a full disk. Another host only looks for a change of that time, and
-// never compares it with its own clock.
+// updates the modification time of an empty file every second. The file's name carries the lock's number and the
+// holder's boot id, so neither the file nor a beat needs a block of a full disk. Another host only looks for a change
+// of that time, and never compares it with its own clock.
 
 import { randomBytes } from 'node:crypto'
 import { type FileHandle, readdir, rm } from 'node:fs/promises'
@@ -43,7 +43,10 @@ export class Heartbeat {
     return new Heartbeat(directory, name, await open(join(directory, name), 'wx', PRIVATE_FILE_MODE), watchdog)
   }
 
-  /** Makes one call at a time, to hold only one thread of a hung disk. The storage deals with the disk's errors. */
+  /**
+   * Makes one system call at a time, so that a hung disk blocks only one thread. The storage deals with the disk's
+   * errors.
+   */
   async #beat(): Promise<void> {
     if (this.#isBeating) return
     this.#isBeating = true
@@ -80,7 +83,8 @@ export async function watchHeartbeats(
 ): Promise<'beating' | 'removed' | 'silent'> {
   const look = (): Promise<(bigint | null)[]> => Promise.all(names.map((name) => lastBeat(directory, name)))
   const first = await look()
-  // The looks are counted, so that an outage of the volume, which stops the holder too, does not count as silence.
+  // Silence is measured in polls and not in time, so that an outage of the volume, which stops the holder too, does not
+  // count.
   for (let looks = 0; looks < SILENCE_MS / LOOK_MS; looks++) {
     await delay(LOOK_MS)
     const times = await look()
@@ -90,7 +94,10 @@ export async function watchHeartbeats(
   return 'silent'
 }
 
-/** Null if the file is gone. NFS answers a stat from its attribute cache, but asks the server when a file is opened. */
+/**
+ * Returns the file's modification time, or null if it is gone. It opens the file, because NFS then asks the server,
+ * whereas it answers a plain stat from its attribute cache.
+ */
 async function lastBeat(directory: string, name: string): Promise<bigint | null> {
   const path = join(directory, name)
   try {

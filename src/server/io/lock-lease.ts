@@ -12,9 +12,12 @@ type LockState =
   | 'held'
   /** The lock or its heartbeat was deleted, and no other lock has appeared. */
   | 'missing'
-  /** The newest lock is another's, but its holder has not replaced this one: this one is still there, or was deleted. */
+  /**
+   * The newest lock belongs to another process, which did not take over this node's lock: this node's lock still
+   * exists, or had been deleted before.
+   */
   | 'contested'
-  /** Another process has judged this one dead, and has replaced its lock. */
+  /** Another process has judged this process dead, and has replaced its lock. */
   | 'taken-over'
 
 export class LockLease {
@@ -40,7 +43,7 @@ export class LockLease {
     this.#isInPlace = isInPlace
   }
 
-  /** The result of the last check that had one. */
+  /** The result of the last check that was conclusive. */
   get state(): LockState {
     return this.#state
   }
@@ -115,10 +118,10 @@ export class LockLease {
     const names = await readdir(this.#path)
     const numbers = lockNumbers(names)
     const newest = Math.max(0, ...numbers)
-    // The inode of a released lock may have been given to another.
+    // The inode of a released lock may have been reused for another lock.
     const isOwn = newest === number && !this.#isReleased && (await inodeOfLock(this.#path, number)) === inode
     if (isOwn) return void (this.#state = names.includes(heartbeat) ? 'held' : 'missing')
-    // The locks of a directory that has taken this one's place mean nothing.
+    // If another directory is now at this path, its locks say nothing about this node's lock.
     if (!(await this.#isInPlace())) return
     if (newest <= number) this.#wasDeleted = true
     if (newest === 0) this.#state = 'missing'

@@ -1,7 +1,7 @@
 // Keeps a late write of a lock's former holder out of the WAL. A host that is cut off from its volume sends its last
-// write when the network returns, whatever has become of its lease. That batch would then have the same number as one
-// of the new holder's, and the next start would find the WAL corrupt. So the new holder replaces the newest segment by
-// a copy, and the former holder's descriptor leads to a file that no longer has a name.
+// write when the network returns, whatever has become of its lease. That WAL batch would then have the same number as
+// one of the new holder's, and the next start would find the WAL corrupt. So the new holder replaces the newest segment
+// by a copy, and the former holder's descriptor leads to a file that no longer has a name.
 
 import { readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,10 +11,13 @@ import { syncFolder } from './sync-folder.ts'
 
 const SEGMENT = /^log-\d+$/
 const CHUNK_BYTES = 4 << 20
-/** Together with the wait for the lock, this keeps the delay of a start below 15 s. */
+/** The time allowed for the copy. Together with the wait for the lock, it keeps the delay of a start below 15 s. */
 const COPY_MS_MAX = 2500
 
-/** If the disk is too full, too slow or damaged, the segment stays as it is, because the node must still start. */
+/**
+ * Replaces the newest WAL segment by a copy. If the disk is too full, too slow or damaged, the segment stays as it is,
+ * because the node must still start.
+ */
 export async function fenceLog(directory: string): Promise<void> {
   const segments = (await readdir(directory)).filter((name) => SEGMENT.test(name))
   const newest = segments.sort((a, b) => a.length - b.length || (a < b ? -1 : 1)).at(-1)

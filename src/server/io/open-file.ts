@@ -1,5 +1,5 @@
-// Opens files. Yarn's Plug'n'Play replaces Node's `FileHandle` with a class that can neither sync nor be disposed of, so
-// its handles get those methods here.
+// Opens files. Yarn's Plug'n'Play replaces Node's `FileHandle` with a class that can neither sync nor be disposed of,
+// so its handles get those methods here.
 
 import { fdatasync, fsync } from 'node:fs'
 // oxlint-disable-next-line no-restricted-imports -- This is the one caller.

@@ -1,7 +1,8 @@
 // Tells whether a path still leads to a file that this node has written or read.
 //
 // A file that stays open is compared by its inode. Some file systems keep an inode's number only that long, so a closed
-// file is compared by its size. Both are also compared by their header, which shows a file that was overwritten in place.
+// file is compared by its size. Both are also compared by their header, which shows a file that was overwritten in
+// place.
 
 import type { BigIntStats } from 'node:fs'
 import { type FileHandle, stat } from 'node:fs/promises'
@@ -17,18 +18,18 @@ const HEADER_BYTES = 72
 type FileState = 'present' | 'missing' | 'replaced'
 
 export class OwnFile {
-  /** The result of the last check that had one. */
+  /** The result of the last check that was conclusive. */
   state: FileState = 'present'
   readonly #watchdog: DiskWatchdog
-  /** Null unless the inode is compared. */
+  /** The open file whose inode is compared. Null if the inode is not compared. */
   #handle: FileHandle | null
-  /** What `#handle` has reported last. */
+  /** The last stat of `#handle`. */
   #inode: BigIntStats | null = null
-  /** Null while this node may change the size. */
+  /** The file's expected size. Null while this node may change the size. */
   #size: number | null = null
-  /** Null until this node has written or read the header. */
+  /** The file's expected header. Null until this node has written or read it. */
   #header: Buffer | null = null
-  /** What the path led to when its header last matched. */
+  /** The stat of the path when its header last matched. */
   #verified: BigIntStats | null = null
 
   constructor(watchdog: DiskWatchdog, handle: FileHandle | null) {

@@ -12,8 +12,8 @@ import { connect, createServer, type TLSSocket } from 'node:tls'
 
 export interface PeerEncryption {
   /**
-   * The first secret encrypts the connections that this node opens, and any of them those that it accepts. An empty
-   * one stands for having no secret.
+   * The cluster secrets. The connections that this node opens use the first, and those that it accepts may use any. An
+   * empty string stands for having no secret.
    */
   readonly secrets: readonly string[]
   /** Whether plain text is refused. */
@@ -26,7 +26,7 @@ export const ENCRYPTION_HEADER = 'quorate-encryption'
 export const OFFER_REPLY = { tls: 'tls-psk', unknownKey: 'unknown-key', required: 'required' } as const
 
 export interface PresharedKey {
-  /** Public. It tells the acceptor which of its secrets to use. */
+  /** The key's public identifier. It tells the acceptor which of its secrets to use. */
   readonly id: string
   readonly psk: Buffer
 }

@@ -5,13 +5,16 @@
 import { Semaphore } from '../../support/semaphore.ts'
 
 const LIBUV_THREADS_DEFAULT = 4
-/** The other threads are kept for writes. The pool is not enlarged for them, because that makes every write cost more CPU. */
+/**
+ * The share of the threads that reads may use. The others are kept for writes. The pool is not enlarged instead,
+ * because a larger pool makes every write cost more CPU.
+ */
 const READ_SHARE = 3 / 4
 
 const threads = Number.parseInt(process.env['UV_THREADPOOL_SIZE'] ?? '', 10) || LIBUV_THREADS_DEFAULT
 const slots = new Semaphore(Math.max(1, Math.floor(threads * READ_SHARE)))
 
-/** `read` must use one thread at a time. */
+/** Runs `read` once a slot is free. `read` must use one thread at a time. */
 export async function inReadSlot<T>(read: () => Promise<T>): Promise<T> {
   using _slot = await slots.reserve(1)
   return await read()

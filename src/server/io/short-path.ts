@@ -29,7 +29,10 @@ export async function shortPath(directory: string, nameBytesMax: number): Promis
     : throughSymlink(directory, fallback)
 }
 
-/** Needs no writable temporary directory, which a container may lack. Null if /proc is not mounted. */
+/**
+ * Makes an alias in /proc/self/fd. It needs no writable temporary directory, which a container may lack. Returns null
+ * if /proc is not mounted.
+ */
 async function throughProc(directory: string): Promise<ShortPath | null> {
   const handle = await open(directory, 'r')
   const path = `/proc/self/fd/${handle.fd}`
@@ -42,7 +45,10 @@ async function throughProc(directory: string): Promise<ShortPath | null> {
   }
 }
 
-/** The link lies in a new directory with mode 0700, so no other user can redirect it. */
+/**
+ * Makes an alias with a symbolic link. The link lies in a new directory with mode 0700, so no other user can redirect
+ * it.
+ */
 async function throughSymlink(directory: string, prefix: string): Promise<ShortPath> {
   const parent = await mkdtemp(prefix)
   const path = join(parent, 'd')

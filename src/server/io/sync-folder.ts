@@ -7,7 +7,10 @@ import { systemCode } from './system-error.ts'
 
 const DISK_FAILURES: readonly unknown[] = ['EIO', 'ENOSPC', 'EDQUOT']
 
-/** Not every platform, file system or user can sync everything, so only a failure of the disk counts. */
+/**
+ * Rethrows a sync's error if the disk has failed or is full. Other errors are ignored, because not every platform, file
+ * system or user can sync everything.
+ */
 export function throwIfDiskFailed(error: unknown): void {
   if (DISK_FAILURES.includes(systemCode(error))) throw error
 }

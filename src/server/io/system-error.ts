@@ -40,7 +40,10 @@ export function reasonOf(error: unknown): string {
   return unnamed(error)?.text ?? getSystemErrorMessage(errno)
 }
 
-/** Gives the error its code and its words if Node has none, and returns it. The message keeps the call and the path. */
+/**
+ * Sets the code and the description of an error that Node knows only as "Unknown system error", and returns the error.
+ * The message keeps the call and the path.
+ */
 export function nameError<T>(error: T): T {
   const known = unnamed(error)
   if (known === undefined || !(error instanceof Error)) return error

@@ -12,7 +12,7 @@ import { open } from './open-file.ts'
 import { reasonOf } from './system-error.ts'
 
 export const WATCHED_FILE_BYTES_MAX: number = 4 * 2 ** 20
-/** A change takes two polls, and so applies within a second. */
+/** The time between polls. A change takes two polls, and so applies within a second. */
 const POLL_MS = 500
 /** A node's start waits for the first reads, so they are closer together. */
 const FIRST_READS = { pauseMs: 20, attempts: 250 }
@@ -22,8 +22,8 @@ const REMINDER_MS = 60_000
 export interface WatchedFilesOptions<T> {
   readonly paths: readonly string[]
   /**
-   * Gets the contents in the order of `paths`, and the value in use unless this is the first. Throws an error whose
-   * message says what is wrong with them; they are then parsed again at each poll.
+   * Parses the files' contents, which come in the order of `paths`. `current` is the value in use, and is absent in the
+   * first call. Throws an error whose message says what is wrong with them; they are then parsed again at each poll.
    */
   readonly parse: (contents: readonly Buffer[], current?: T) => T
   readonly pollMs?: number | undefined
