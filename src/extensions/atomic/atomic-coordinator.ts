@@ -19,8 +19,6 @@ import type {
   IncrementOutcome,
   KeyOperation,
   KeyOptions,
-  PutOptions,
-  PutOutcome,
   Receipt,
   RetryOptions,
   TouchOptions,
@@ -139,10 +137,6 @@ export class AtomicCoordinator {
       const fields = { key, content, ttlMs, precondition, expiresAtMs, ignoresContext, returnRepresentation, combines }
       this.#startOne(plan, name, 'put', fields, call, at)
     }
-  }
-
-  put(options: PutOptions): Promise<PutOutcome> {
-    return this.#one('put', options)
   }
 
   delete(options: DeleteOptions): Promise<DeleteOutcome> {

@@ -6,14 +6,7 @@
 // again, because nothing is purged in a lost partition.
 
 import { dependsOnValue, isReading } from '../../core/atomic/steps.ts'
-import {
-  type Call,
-  coordinatorOf,
-  isWrite,
-  type Method,
-  type OutcomeOf,
-  type Run,
-} from '../../dynamo/coordinator/calls.ts'
+import { type Call, coordinatorOf, isWrite, type Method, type OutcomeOf } from '../../dynamo/coordinator/calls.ts'
 import type {
   Committed,
   Failure,
@@ -24,6 +17,7 @@ import type {
   TransactOptions,
 } from '../../dynamo/coordinator/operations.ts'
 import type { Clock } from '../../support/ports/clock.ts'
+import type { Dispatcher } from './dispatch.ts'
 
 type Outcome = OutcomeOf<Method>
 type AnyCall = { [M in Method]: Call<M> }[Method]
@@ -38,25 +32,41 @@ export interface AbsentKeyDeps {
   readonly mayLackKeys: (bucket: string) => boolean
 }
 
-/** Passes the calls on to `run`, except for the writes that would build on a lost key. */
-export function refusingLostKeys(deps: AbsentKeyDeps, run: Run): Run {
-  return (calls) => {
-    if (!deps.losses.hasLostPartitions) return run(calls)
+export class LostKeyCheck {
+  readonly #deps: AbsentKeyDeps
+  readonly #dispatcher: Dispatcher
+
+  constructor(deps: AbsentKeyDeps, dispatcher: Dispatcher) {
+    this.#deps = deps
+    this.#dispatcher = dispatcher
+  }
+
+  /** Passes the calls on to the dispatcher, except for the writes that would build on a lost key. */
+  run(calls: readonly Call[]): void {
+    const deps = this.#deps
+    const dispatcher = this.#dispatcher
+    if (!deps.losses.hasLostPartitions) return dispatcher.run(calls)
     const unchecked: Call[] = []
     for (const call of calls) {
       const keys = keysNeededBy(deps, call as AnyCall).filter((key) => deps.damagedAtMs(call.options.bucket, key) > 0)
       if (keys.length === 0) unchecked.push(call)
-      else runUnlessLost(deps, run, call, keys).catch((error: unknown) => call.reject(error))
+      else runUnlessLost(deps, dispatcher, call, keys).catch((error: unknown) => call.reject(error))
     }
-    if (unchecked.length > 0) run(unchecked)
+    if (unchecked.length > 0) dispatcher.run(unchecked)
   }
 }
 
-async function runUnlessLost(deps: AbsentKeyDeps, run: Run, call: Call, keys: readonly string[]): Promise<void> {
+/** Reads the keys that the write needs, and runs it only if each has a value or is known to be absent. */
+async function runUnlessLost(
+  deps: AbsentKeyDeps,
+  dispatcher: Dispatcher,
+  call: Call,
+  keys: readonly string[],
+): Promise<void> {
   const { bucket, r, timeoutMs, trace = null } = call.options as KeyOptions
   const deadlineAt = deps.clock.monotonic() + timeoutMs
   const leftMs = (): number => Math.max(1, Math.floor(deadlineAt - deps.clock.monotonic()))
-  const reader = coordinatorOf(run)
+  const reader = coordinatorOf((reads) => dispatcher.run(reads))
   // One read at a time holds only one value in memory.
   for (const key of keys) {
     const read = await reader.get({ bucket, key, timeoutMs: leftMs(), trace, isFresh: true, ...(r && { r }) })
@@ -66,7 +76,7 @@ async function runUnlessLost(deps: AbsentKeyDeps, run: Run, call: Call, keys: re
     if (!isKnown) return call.resolve(outcome)
   }
   const options = { ...call.options, timeoutMs: leftMs() }
-  run([
+  dispatcher.run([
     {
       method: call.method,
       options,
@@ -77,8 +87,9 @@ async function runUnlessLost(deps: AbsentKeyDeps, run: Run, call: Call, keys: re
 }
 
 /**
- * The keys on whose old values a write depends. Restores, imports and mirrors create a key with `If-None-Match: *`. Up to
- * release 0.6.0, they also answer `value-lost` with the context `latest`. Both requests must therefore be accepted.
+ * Returns the keys on whose old values a write depends. Two kinds of write count as depending on none, because restores,
+ * imports and mirrors use them to bring a lost key back: one with `If-None-Match: *`, and one with the context `latest`,
+ * which the tools of release 0.6.0 and earlier send after `value-lost`.
  */
 function keysNeededBy({ isAtomic }: AbsentKeyDeps, { method, options }: AnyCall): readonly string[] {
   switch (method) {
@@ -113,7 +124,7 @@ function isPlainWrite({ op, precondition }: KeyOperation): boolean {
   return (op === 'put' || op === 'delete') && precondition === undefined
 }
 
-/** Returns the outcome that the caller gets. `at` is the call's item to which the outcome belongs. */
+/** Turns a miss into `value-lost` if damage may have taken the key. `at` is the index of the outcome's item in the call. */
 export function reportPossibleLoss(deps: AbsentKeyDeps, call: Call, at: number, outcome: Outcome): Outcome {
   if (outcome.type === 'page' && deps.mayLackKeys(call.options.bucket)) return { ...outcome, mayLackKeys: true }
   if (!deps.losses.hasLostPartitions) return outcome
@@ -133,7 +144,7 @@ function inTransaction(deps: AbsentKeyDeps, { bucket, ops }: TransactOptions, ou
   return fails ? possibleLoss(outcome) : { ...outcome, results }
 }
 
-/** A delete from before the damage proves nothing, because a later write may be lost. */
+/** A miss stands only if the key was removed after the damage. After an earlier removal, a later write may be lost. */
 function reviewMiss({ damagedAtMs }: AbsentKeyDeps, bucket: string, key: string, miss: NotFound): NotFound | Failure {
   return (miss.removedAtMs ?? 0) < damagedAtMs(bucket, key) ? possibleLoss(miss) : miss
 }

@@ -14,8 +14,7 @@ import type { Change } from '../../core/membership/changes.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { BucketPrecondition, BucketState } from '../../dynamo/cluster/buckets/bucket-catalog.ts'
 import type { BucketDeletion, DeletionOptions } from '../../dynamo/cluster/buckets/bucket-deletion.ts'
-import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
-import type { UpgradeRequired } from '../../dynamo/coordinator/operations.ts'
+import type { Operations, UpgradeRequired } from '../../dynamo/coordinator/operations.ts'
 import type { ScriptRequest } from '../../support/protocol/redis-messages.ts'
 import type {
   AcceptedLosses,
@@ -36,6 +35,7 @@ import type { CompactionStatus } from '../../support/schemas/compaction.ts'
 import type { NoSnapshot, TakeOutcome } from '../../extensions/snapshots/snapshot-coordinator.ts'
 import type { ChangesOptions, ChangesOutcome } from '../../extensions/watch/feed.ts'
 import type { WatchListener } from '../../extensions/watch/watches.ts'
+import type { GenerationBinder } from './bucket-finalization.ts'
 
 export interface NotServing {
   readonly type: 'not-serving'
@@ -65,7 +65,7 @@ export type MembersOutcome =
   /** The change has an invalid member name or zone. */
   | { readonly type: 'bad-change'; readonly name: string }
   | { readonly type: 'table-full'; readonly detail: string }
-  /** `hasLowerW` says whether a `w` counted that a bucket no longer has. */
+  /** `hasLowerW` says whether the check used a bucket's earlier, lower `w`, on which writes may still depend. */
   | (QuorumAtRisk & { readonly hasLowerW: boolean; readonly wayOut: WayOut })
   | Exclude<Refusal, QuorumAtRisk>
   | NotServing
@@ -86,7 +86,7 @@ export type NewBucketMode = 'lww' | 'atomic'
 export type FirstWriteOutcome =
   /** The bucket is configured, or has changed in another way, so the write should be checked again. */
   | { readonly type: 'ready' }
-  /** The bucket has no keys and was not created. With `limit`, that is because the cluster has so many buckets. */
+  /** The bucket has no keys and was not created. If `limit` is set, the cluster has reached that number of buckets. */
   | { readonly type: 'no-such-bucket'; readonly limit?: number }
   | { readonly type: 'timeout' }
   | Exclude<BucketOutcome, { readonly type: 'ok' | 'precondition-failed' }>
@@ -222,13 +222,14 @@ export interface SnapshotsApi {
 export interface NodeApi {
   readonly name: string
   readonly version: string
-  readonly coordinator: Coordinator
+  /** `run` takes a batch of calls to one bucket, and each method of `Operations` runs a single call. */
+  readonly coordinator: Operations & Pick<GenerationBinder, 'run'>
   readonly status: StatusApi
   readonly snapshots: SnapshotsApi
   /**
-   * Watches a key until the returned function is called. The listener is never called synchronously. It gets the outcome of a
-   * read that began after this call, and then each outcome that has another ETag or type than the last. Reads that fail are
-   * repeated.
+   * Watches a key until the returned function is called. The listener is never called synchronously. It gets the
+   * outcome of a read that began after this call, and then each outcome that has another ETag or type than the last.
+   * Reads that fail are repeated.
    */
   watch(subject: { readonly bucket: string; readonly key: string }, listener: WatchListener): () => void
   /** One page of a bucket's change feed. */
@@ -261,15 +262,17 @@ export interface NodeApi {
   cancelReplacement(member: string): Promise<CancelOutcome>
   /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */
   putBucket(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketOutcome>
-  /** Configures an unconfigured bucket: as `siblings` if it has keys, and otherwise with `mode`, unless that is null. */
+  /**
+   * Configures an unconfigured bucket: as `siblings` if it has keys, and otherwise with `mode`, unless that is null.
+   */
   prepareFirstWrite(bucket: string, mode: NewBucketMode | null, timeoutMs: number): Promise<FirstWriteOutcome>
   /** Deletes a bucket's keys and settings. */
   deleteBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome>
   /** Like `deleteBucket`, but keeps the settings. */
   clearBucket(bucket: string, options?: DeletionOptions): Promise<DeleteBucketOutcome>
   /**
-   * A number at or above every revision that the reachable members know. With `raiseTo`, all keys that are created later get
-   * higher revisions than that, which needs every member.
+   * A number at or above every revision that the reachable members know. With `raiseTo`, all keys that are created
+   * later get higher revisions than that, which needs every member.
    */
   revisionFloor(raiseTo?: number): Promise<RevisionFloorOutcome>
   /**
@@ -295,9 +298,12 @@ export interface NodeApi {
   readonly devRepair: DevRepairSwitches | null
   /** This node's own copies of keys. Null unless the node runs in dev mode. */
   readonly devReplica: DevReplicaApi | null
-  /** Gives the node the count of its callers' operations of the usual priority, so that it can tell its peers of them. */
+  /**
+   * Gives the node a function that counts its clients' operations so far, except those of low priority. The node tells
+   * its peers whether it is serving such operations, so that they slow down low-priority work.
+   */
   followCallers(countOperations: () => number): void
-  /** Whether another member serves such callers. */
+  /** Whether another member is serving client operations of the usual priority. */
   readonly hasPeerWithCallers: boolean
   /** This node's clock, for HTTP dates and TTLs. */
   nowMs(): number

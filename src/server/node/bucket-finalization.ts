@@ -1,6 +1,6 @@
-// Every call passes here before `dispatch.ts` chooses its engine, and its outcome comes back through here. This binds a
-// request to a generation of its bucket (core/bucket-generation.ts), so the engines see only the stored name, and only
-// contexts of that generation.
+// Binds a call to a generation of its bucket (core/bucket-generation.ts), so that the engines see only the stored name,
+// and only contexts of that generation. Every call enters the node here, goes on through `absent-keys.ts` to
+// `dispatch.ts`, and gets its outcome back through here.
 //
 // No node serves a bucket while its settings are being finalized. That takes a few round trips, so a request waits for
 // it, within its timeout, instead of failing.
@@ -18,13 +18,13 @@ import {
   type Method,
   type OptionsOf,
   type OutcomeOf,
-  type Run,
   singleAt,
   singlesOf,
   sizeOf,
   type WriteCall,
 } from '../../dynamo/coordinator/calls.ts'
 import type { Failure, KeyOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
+import type { LostKeyCheck } from './absent-keys.ts'
 
 const PAUSE_MS = 10
 
@@ -47,16 +47,26 @@ interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'>, RetryO
 
 type Outcome = OutcomeOf<Method>
 
-/**
- * Runs calls in their bucket's generation, and retries each with its remaining time while it fails because the bucket
- * is not finalized.
- */
-export function onceFinalized(deps: FinalizingDeps, run: Run): Run {
-  return (calls) => {
+export class GenerationBinder {
+  readonly #deps: FinalizingDeps
+  readonly #next: LostKeyCheck
+
+  constructor(deps: FinalizingDeps, next: LostKeyCheck) {
+    this.#deps = deps
+    this.#next = next
+  }
+
+  /**
+   * Starts calls to one bucket in its current generation. A call that fails because the bucket is not finalized is
+   * retried with its remaining time.
+   */
+  run(calls: readonly Call[]): void {
+    const deps = this.#deps
+    const next = this.#next
     const bucket = calls[0]?.options.bucket ?? ''
-    const arrival = { deps, run, bucket, arrivedAt: deps.clock.monotonic(), generation: deps.generationOf(bucket) }
+    const arrival = { deps, next, bucket, arrivedAt: deps.clock.monotonic(), generation: deps.generationOf(bucket) }
     for (const call of calls) deps.onInFlight(sizeOf(call))
-    if (deps.isFinalized(bucket)) run(calls.map((call) => new BoundCall(arrival, call)))
+    if (deps.isFinalized(bucket)) next.run(calls.map((call) => new BoundCall(arrival, call)))
     else for (const call of calls.flatMap(singlesOf)) new BoundCall(arrival, call).runOnceFinalized()
   }
 }
@@ -64,7 +74,7 @@ export function onceFinalized(deps: FinalizingDeps, run: Run): Run {
 /** State shared by the calls of one batch. */
 interface BatchArrival {
   readonly deps: FinalizingDeps
-  readonly run: Run
+  readonly next: LostKeyCheck
   readonly bucket: string
   readonly arrivedAt: number
   readonly generation: number
@@ -78,7 +88,10 @@ class BoundCall implements Call {
   readonly #arrival: BatchArrival
   readonly #call: Call
   #generation: number
-  /** Retries back off if only other nodes know of the finalization, because each refused write abandons a dot. */
+  /**
+   * The pause before the next retry after other nodes have refused the call. It doubles each time, because each refused
+   * write abandons a dot.
+   */
   #pauseMs = PAUSE_MS
 
   constructor(arrival: BatchArrival, call: Call) {
@@ -105,7 +118,7 @@ class BoundCall implements Call {
   }
 
   runOnceFinalized(): void {
-    const { deps, run, bucket } = this.#arrival
+    const { deps, next, bucket } = this.#arrival
     const timeoutMs = this.#leftMs
     if (!deps.isFinalized(bucket) && timeoutMs > PAUSE_MS) {
       deps.clock.after(PAUSE_MS, () => this.runOnceFinalized())
@@ -117,7 +130,7 @@ class BoundCall implements Call {
       'a write stays in the generation in which it arrived',
     )
     this.options = this.#bind({ ...this.#call.options, timeoutMs })
-    run([this])
+    next.run([this])
   }
 
   resolve(outcome: Outcome, at: number = 0): void {
@@ -152,8 +165,8 @@ class BoundCall implements Call {
 }
 
 /**
- * A context of another generation counts as empty. It must not be used: it may claim the dots of retired actors, and
- * dots and timestamps that no replica of this generation will ever see.
+ * Gives the options the bucket's stored name. A context of another generation is replaced by an empty one, because it
+ * may claim the dots of retired actors, and dots and timestamps that no replica of this generation will ever see.
  */
 function inGeneration<Options extends BucketOptions>(options: Options, generation: number): Options {
   const { bucket, context } = options

@@ -25,14 +25,14 @@ import { KeyIndexes } from '../../dynamo/replica/key-indexes.ts'
 import { listKeys } from '../../dynamo/replica/list.ts'
 import { registerReplicaHandlers } from '../../dynamo/replica/peer-handlers.ts'
 import { ReplicaService } from '../../dynamo/replica/replica-service.ts'
-import { type AbsentKeyDeps, refusingLostKeys, reportPossibleLoss } from './absent-keys.ts'
+import { type AbsentKeyDeps, LostKeyCheck, reportPossibleLoss } from './absent-keys.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
-import { type FinalizingDeps, onceFinalized } from './bucket-finalization.ts'
+import { type FinalizingDeps, GenerationBinder } from './bucket-finalization.ts'
 import { hintTargetsHere } from './status/bucket-hints.ts'
 import { bucketsForPeer } from './status/bucket-listing.ts'
 import { sizeHere } from './status/bucket-size.ts'
 import type { ControlPlane } from './control-plane.ts'
-import { dispatcher } from './dispatch.ts'
+import { Dispatcher } from './dispatch.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
@@ -232,8 +232,10 @@ export function buildDataPlane(
   const listPage: Operations['list'] = (asked) =>
     asked.snapshot === undefined ? list(listing, asked) : snapshots.list(asked, asked.snapshot)
   const { whyReadOnly } = lifecycle
-  const run = dispatcher({ ...deps, whyReadOnly, buckets, engines, hotKeys, leases, list: listPage })
-  const coordinator = coordinatorOf(onceFinalized(finalizing, refusingLostKeys(absentKeys, run)))
+  const dispatcher = new Dispatcher({ ...deps, whyReadOnly, buckets, engines, hotKeys, leases, list: listPage })
+  const lostKeyCheck = new LostKeyCheck(absentKeys, dispatcher)
+  const binder = new GenerationBinder(finalizing, lostKeyCheck)
+  const coordinator = coordinatorOf((calls) => binder.run(calls))
   return {
     ...buildWatchLayer(options, lifecycle, { ...below, coordinator, replicas, listDeps }),
     replicas,

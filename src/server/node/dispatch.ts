@@ -1,5 +1,5 @@
-// Passes each call of a batch to the engine that serves its bucket's mode. Each call is already bound to one generation of
-// its bucket (`bucket-finalization.ts`), so it cannot reach a bucket that is recreated after a deletion.
+// Passes each call of a batch to the engine that serves its bucket's mode. Each call is already bound to one generation
+// of its bucket (`bucket-finalization.ts`), so it cannot reach a bucket that is recreated after a deletion.
 
 import type { AtomicCoordinator } from '../../extensions/atomic/atomic-coordinator.ts'
 import type { HotKeys } from '../../extensions/cache/hot-keys.ts'
@@ -13,7 +13,6 @@ import {
   type Method,
   optionsAt,
   type OutcomeOf,
-  type Run,
   singlesOf,
   sizeOf,
 } from '../../dynamo/coordinator/calls.ts'
@@ -21,7 +20,7 @@ import { emptyReceipt, type StartDeps } from '../../dynamo/coordinator/plan.ts'
 import { answer, type Item } from '../../core/receiver.ts'
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
 import type { ReadFastPath } from '../../dynamo/coordinator/read/fast-read.ts'
-import type { Failure, Operations, PutOptions, PutOutcome, RetryOptions } from '../../dynamo/coordinator/operations.ts'
+import type { Failure, Operations, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { bucketNameOf, parseStoredName } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
@@ -32,7 +31,6 @@ import type { DataTypeCoordinator } from '../../extensions/data-types/data-type-
 
 /** Serves the keys of the buckets of one mode. */
 export interface Engine extends Pick<Operations, 'get' | 'delete' | 'touch' | 'increment'> {
-  put(options: PutOptions, batch: RequestBatch): Promise<PutOutcome>
   readFastPath?(call: Call<'get'>, batch: RequestBatch): ReadFastPath | null
 }
 
@@ -55,10 +53,10 @@ export interface DispatchDeps extends StartDeps {
 
 type AnyCall = { [M in Method]: Call<M> }[Method]
 
-/** Undefined until the first key needs it, and null if the engine has none for the call. */
+/** A call's fast path for reads: undefined until the first key needs it, and null if the engine has none for the call. */
 type LazyFastPath = ReadFastPath | null | undefined
 
-/** What a bucket in the default mode, `siblings`, refuses. */
+/** The methods that a bucket in the default mode, `siblings`, refuses. */
 const NOT_FOR_SIBLINGS: ReadonlySet<Method> = new Set([
   'touch',
   'increment',
@@ -68,9 +66,16 @@ const NOT_FOR_SIBLINGS: ReadonlySet<Method> = new Set([
   'renewLease',
 ])
 
-/** All calls of a batch are on one bucket. */
-export function dispatcher(deps: DispatchDeps): Run {
-  return (calls) => {
+export class Dispatcher {
+  readonly #deps: DispatchDeps
+
+  constructor(deps: DispatchDeps) {
+    this.#deps = deps
+  }
+
+  /** Starts each call, or refuses it. All calls are on one bucket. */
+  run(calls: readonly Call[]): void {
+    const deps = this.#deps
     const stored = calls[0]?.options.bucket ?? ''
     const { settings, version } = deps.buckets.settingsOf(stored)
     const { conflict } = settings
@@ -93,8 +98,9 @@ function refuse(call: Call, detail: string, view: ClusterView | null): void {
 }
 
 /**
- * Answers an attempt that its client must not hedge, and returns whether it did. The retry may have been dropped
- * with another generation, or the bucket's mode may ignore the fence.
+ * Refuses a hedged write that is not safe here, and returns whether it did. A client hedges by sending the write to a
+ * second node while the first attempt is still open. That is unsafe if the client names another generation of the
+ * bucket, because the record of the other attempt may have been deleted with it, or if the mode ignores the fence.
  */
 function refuseHedge(call: Call, conflict: ConflictMode, view: ClusterView | null): boolean {
   const { bucket, hedgeGeneration, fence }: RetryOptions & { readonly bucket: string } = call.options
@@ -110,7 +116,7 @@ function refuseHedge(call: Call, conflict: ConflictMode, view: ClusterView | nul
   return true
 }
 
-/** Answers a call that needs a bucket of another mode, and returns whether it did. */
+/** Refuses a call that needs a bucket of another mode, and returns whether it did. */
 function refuseForMode(deps: DispatchDeps, call: Call, conflict: ConflictMode, view: ClusterView | null): boolean {
   const { bucket, expectConflict: expected = conflict } = call.options
   const isExpectedMode = expected === conflict
@@ -133,7 +139,7 @@ function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch:
     case 'get':
       return startReads(deps, engine, call, batch, isAlone)
     case 'put':
-      return startWrites(deps, engine, call, batch)
+      return startWrites(deps, conflict, call, batch)
     case 'delete':
       return startDelete(deps, engine, call)
     case 'touch':
@@ -180,15 +186,21 @@ function startReads(
   })
 }
 
-function startWrites(deps: DispatchDeps, engine: Engine, call: Call<'put'>, batch: RequestBatch): void {
+function startWrites(deps: DispatchDeps, conflict: ConflictMode, call: Call<'put'>, batch: RequestBatch): void {
   const { engines, leases } = deps
   const { options } = call
   const { lease } = options
   // Only the `versions` engine checks leases. It gets every lease write, because the token may predate the bucket's
   // mode.
   if (lease) return each(call, () => leases.ending(options, lease, engines.versions.put(options)))
-  if (engine === engines.registers) return each(call, engines.registers.putterOf(call, batch))
-  each(call, (_item, at) => engine.put(optionsAt(call, at), batch))
+  switch (MERGE_POLICIES[conflict].servedBy) {
+    case 'versions':
+      return each(call, (_item, at) => engines.versions.put(optionsAt(call, at), batch))
+    case 'registers':
+      return each(call, engines.registers.putterOf(call, batch))
+    case 'data-types':
+      return each(call, (_item, at) => engines['data-types'].put(optionsAt(call, at)))
+  }
 }
 
 function startDelete({ engines, leases }: DispatchDeps, engine: Engine, call: Call<'delete'>): void {
@@ -207,7 +219,7 @@ function startCommand(deps: DispatchDeps, call: Call<'execute'>, conflict: Confl
   each(call, () => engines.registers.execute(call, batch))
 }
 
-/** `startOne` returns nothing if the operation will answer the call itself. */
+/** Starts the operation of each item, and answers the call with its outcome. `startOne` returns nothing if it answers. */
 function each<M extends Method>(
   call: Call<M>,
   startOne: (item: Item, at: number) => Promise<OutcomeOf<M>> | void,
@@ -223,8 +235,8 @@ function each<M extends Method>(
 }
 
 /**
- * Clients take a refusal for the bucket's mode as final. So if the unreachable members are enough to have created the
- * bucket without this node, it sends the client to another node instead.
+ * Returns `not-serving` if the unreachable members are enough to have created the bucket without this node, and
+ * otherwise null. Clients take a refusal for the bucket's mode as final, whereas they retry this one at another node.
  */
 function missedCreation({ buckets, replicas }: DispatchDeps, view: ClusterView | null, bucket: string): Failure | null {
   const { settings, configured } = buckets.stateOf(bucketNameOf(bucket))

@@ -2,9 +2,14 @@
 
 import { expect, test } from 'vitest'
 import type { Failure } from '../../../src/dynamo/coordinator/operations.ts'
-import { onceFinalized } from '../../../src/server/node/bucket-finalization.ts'
-import { coordinatorOf } from '../../../src/dynamo/coordinator/calls.ts'
+import { type FinalizingDeps, GenerationBinder } from '../../../src/server/node/bucket-finalization.ts'
+import { coordinatorOf, type Run } from '../../../src/dynamo/coordinator/calls.ts'
 import type { Clock } from '../../../src/support/ports/clock.ts'
+
+function bound(deps: FinalizingDeps, next: Run): Run {
+  const binder = new GenerationBinder(deps, { run: next } as never)
+  return (calls) => binder.run(calls)
+}
 
 function refusal(outcome: 'not-applied' | 'unknown', answer: string = 'refused:stale-settings'): Failure {
   const receipt = {
@@ -48,7 +53,7 @@ async function asked(
     onWriteEnded: () => {},
     review: <Outcome>(_call: unknown, _at: number, outcome: Outcome) => outcome,
   }
-  const run = onceFinalized(finalizing, ([call]) => {
+  const run = bound(finalizing, ([call]) => {
     times.push(call!.options.timeoutMs)
     call!.resolve((answers[times.length - 1] ?? refusal('not-applied')) as never)
   })
@@ -92,7 +97,7 @@ test.each([
     onWriteEnded: () => {},
     review: <Outcome>(_call: unknown, _at: number, outcome: Outcome) => outcome,
   }
-  const run = onceFinalized(finalizing, ([call]) => {
+  const run = bound(finalizing, ([call]) => {
     generation = generationAfter
     if (!call!.items)
       return call!.resolve({ type: 'key' in call!.options && call!.options.key === 'b' && 'stored' } as never)
