@@ -1,22 +1,36 @@
 // Collects the requests of one kind that go to a member in one turn of the event loop, and sends them as one batch. A
 // batch costs one frame, checksum, timeout and wait for the member's fsync, whatever its size. Links send nothing
-// before the end of the turn anyway, so collecting adds no delay.
+// before the end of the turn anyway, so collecting adds no delay. The four kinds are at the end of this file: reads, the
+// votes of atomic buckets, clients' writes, and the other requests of atomic buckets.
 //
 // Invariant: every request gets exactly one answer, and it could have got the same answer without batching. In any
 // unusual case (a refusal, a stale member table, a bootstrapping replica), the request is sent again on its own.
 
 import { invariant } from '../../../errors.ts'
-import type { FeatureSupport, MessageOrFeature } from '../../../support/protocol/feature-support.ts'
+import type { MessageOrFeature } from '../../../support/protocol/feature-support.ts'
 import type { Schedule } from '../../link/outbox.ts'
-import { BATCH_KEYS_MAX } from '../../../support/protocol/batch-messages.ts'
-import { FAILED, type RequestFailure } from './replica-answers.ts'
+import { type AtomicReply, type AtomicRequest, BATCH_KEYS_MAX } from '../../../support/protocol/batch-messages.ts'
+import { readBatchOf, tracesOf, writeBatchOf } from './batch-requests.ts'
+import {
+  batchedReadAnswer,
+  batchedWriteAnswer,
+  FAILED,
+  failWith,
+  NOT_SENT,
+  orFailure,
+  type OutgoingWrite,
+  type ReadAnswer,
+  type ReplicaRead,
+  type RequestFailure,
+  SETTINGS_NOT_FINAL,
+  type WriteAnswer,
+} from './replica-answers.ts'
+import type { Caller, SendingDeps, SingleRequests } from './single-requests.ts'
 
-export interface Batching {
+export interface Batching extends Pick<SendingDeps, 'featureLevels' | 'monotonic'> {
   readonly schedule: Schedule
   /** The smallest batch. Fewer requests are sent one by one. */
   readonly keysMin: number
-  readonly featureLevels: Pick<FeatureSupport, 'supports'>
-  readonly monotonic: () => number
 }
 
 /** A request that waits for the end of the turn. */
@@ -27,7 +41,7 @@ export interface Queued<Payload, Answer> {
 }
 
 /** How requests of one kind are sent, alone or in a batch. */
-export interface BatchKind<Payload, Answer> {
+interface BatchKind<Payload, Answer> {
   /** What a member must support to be sent a batch. */
   readonly needs: MessageOrFeature
   /** Overrides `Batching.keysMin`. */
@@ -131,4 +145,99 @@ function failAll<Payload, Answer>(
   member: string,
 ): void {
   for (const request of requests) request.done(failure, member)
+}
+
+// ── the kinds of request ─────────────────────────────────────────────────────────────────────────────────────────────
+
+type ReadKind = BatchKind<ReplicaRead, ReadAnswer>
+
+export function readKind(deps: SendingDeps, caller: Caller, singles: SingleRequests): ReadKind {
+  return {
+    needs: 'read-batch',
+    sendAlone: (member, read) =>
+      singles.readFrom(member, read.payload, read.deadlineAt, (answer) => read.done(answer, member)),
+    sendAll: readBatchSender(deps, caller, { isPaxosRead: false }),
+  }
+}
+
+/** Paxos reads, which only a batch can carry. A read that cannot join one is not sent, and leaves the fast path. */
+export function voteKind(deps: SendingDeps, caller: Caller): ReadKind {
+  return {
+    needs: 'batchExtension',
+    keysMin: 1,
+    sendAlone: (member, read) => read.done(NOT_SENT, member),
+    sendAll: readBatchSender(deps, caller, { isPaxosRead: true }),
+  }
+}
+
+function readBatchSender(
+  deps: SendingDeps,
+  caller: Caller,
+  { isPaxosRead }: { readonly isPaxosRead: boolean },
+): ReadKind['sendAll'] {
+  return (member, reads, budgetMs, done) => {
+    const configVersion = caller.configVersionOf(reads[0]?.name.bucket ?? '')
+    if (configVersion === null) return done(SETTINGS_NOT_FINAL)
+    const isExtended = deps.featureLevels.supports(member, 'batchExtension')
+    const request = readBatchOf(reads, configVersion, isExtended, isPaxosRead)
+    caller.call(member, request, { budgetMs }, (reply, time = 0) => {
+      if (reply.type !== 'read-batch') return done(reply)
+      done(reply.results.map((one, at) => one && batchedReadAnswer(reads[at]?.expect ?? null, one, time)))
+    })
+  }
+}
+
+export function writeKind(
+  deps: SendingDeps,
+  caller: Caller,
+  singles: SingleRequests,
+): BatchKind<OutgoingWrite, WriteAnswer> {
+  return {
+    needs: 'write-batch',
+    sendAlone: (member, write) =>
+      singles.write(member, write.payload, null, write.deadlineAt, (answer) => write.done(answer, member)),
+    sendAll: (member, writes, budgetMs, done) => {
+      const configVersion = caller.configVersionOf(writes[0]?.name.bucket ?? '')
+      if (configVersion === null) return done(SETTINGS_NOT_FINAL)
+      if (member === deps.clusterView().self) {
+        const durable = writes.some((write) => write.durable)
+        const written = orFailure(() => deps.service.writeAll(member, writes, configVersion, { durable }))
+        if (written instanceof Promise) void written.then(done, failWith(done))
+        else done(written)
+        return
+      }
+      const isExtended = deps.featureLevels.supports(member, 'batchExtension')
+      const request = writeBatchOf(writes, configVersion, isExtended)
+      caller.call(member, request, { budgetMs }, (reply) => {
+        if (reply.type !== 'write-batch') return done(reply)
+        if (reply.results.length !== writes.length) return done(FAILED)
+        done(
+          reply.results.map((one, at) => (one === null ? null : batchedWriteAnswer(writes[at] as OutgoingWrite, one))),
+        )
+      })
+    },
+  }
+}
+
+export function atomicKind(
+  deps: SendingDeps,
+  caller: Caller,
+): BatchKind<{ readonly request: AtomicRequest; readonly trace: string | null }, AtomicReply> {
+  return {
+    needs: 'atomic-batch',
+    sendAlone: (member, queued) => {
+      const { request, trace } = queued.payload
+      const budgetMs = queued.deadlineAt - deps.monotonic()
+      if (budgetMs > 0) caller.call(member, request, { budgetMs, trace }, (answer) => queued.done(answer, member))
+      else queued.done(NOT_SENT, member)
+    },
+    sendAll: (member, payloads, budgetMs, done) => {
+      const requests = payloads.map(({ request }) => request)
+      const batch = { type: 'atomic-batch', requests, extension: { traces: tracesOf(payloads) } } as const
+      caller.call(member, batch, { budgetMs }, (reply) => {
+        if (reply.type !== 'atomic-batch') return done(reply)
+        done(reply.results.map((one, at) => (one === null || one.type === requests[at]?.type ? one : FAILED)))
+      })
+    },
+  }
 }

@@ -1,7 +1,7 @@
-// The coordinator's only way to a replica. It chooses how a request travels. Most join a batch (`replica-batches.ts`,
-// `batch-kinds.ts`), and the others go alone (`single-requests.ts`). Either way, a request to another member ends in
-// `call`, which synchronizes the member table or bucket settings after a refusal for stale ones, and counts a reply
-// from a replaced storage as a failure.
+// The coordinator's only way to a replica. It chooses how a request travels. Most join a batch (`replica-batches.ts`),
+// and the others go alone (`single-requests.ts`). Either way, a request to another member ends in `call`, which
+// synchronizes the member table or bucket settings after a refusal for stale ones, and counts a reply from a replaced
+// storage as a failure.
 //
 // Answers are delivered by callback, because a promise per replica costs more than the request itself. Every outcome,
 // including an error, is delivered as an answer.
@@ -13,7 +13,6 @@ import type { AtomicReply, AtomicRequest } from '../../../support/protocol/batch
 import type { RefusalReason, ReplyOf, Request } from '../../../support/protocol/messages.ts'
 import type { ConfigVersion, Reader, ReaderOptions } from '../../replica/replica-service.ts'
 import type { Refused } from '../../replica/replica.ts'
-import { atomicKind, readKind, voteKind, writeKind } from './batch-kinds.ts'
 import { roughBytesOf } from './batch-requests.ts'
 import { EarlyHedges } from './early-hedges.ts'
 import { FullReplicas } from './full-replicas.ts'
@@ -27,7 +26,15 @@ import {
   SETTINGS_NOT_FINAL,
   type WriteAnswer,
 } from './replica-answers.ts'
-import { type Batching, type Queued, ReplicaBatches } from './replica-batches.ts'
+import {
+  atomicKind,
+  type Batching,
+  type Queued,
+  readKind,
+  ReplicaBatches,
+  voteKind,
+  writeKind,
+} from './replica-batches.ts'
 import { type Caller, type SendingDeps, SingleRequests } from './single-requests.ts'
 
 /** Synchronizes the member table or bucket settings with a peer. Implemented in `cluster`. */

@@ -9,6 +9,7 @@ import { encodeDotSet } from '../../../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../../../core/causality/hybrid-clock.ts'
 import { splitKeyState } from '../../../core/causality/key-state.ts'
 import type { ClusterView } from '../../../core/membership/cluster-view.ts'
+import type { FeatureSupport } from '../../../support/protocol/feature-support.ts'
 import type { ReadRequest, WriteRequest } from '../../../support/protocol/key-messages.ts'
 import type { ReplyOf, Request } from '../../../support/protocol/messages.ts'
 import type { RequestOptions } from '../../link/peers.ts'
@@ -29,9 +30,10 @@ import {
   SETTINGS_NOT_FINAL,
   type WriteAnswer,
 } from './replica-answers.ts'
-import type { Batching } from './replica-batches.ts'
 
-export interface SendingDeps extends Pick<Batching, 'featureLevels' | 'monotonic'> {
+export interface SendingDeps {
+  readonly featureLevels: Pick<FeatureSupport, 'supports'>
+  readonly monotonic: () => number
   readonly clusterView: () => ClusterView
   readonly service: ReplicaService
   readonly hybridNow: () => HybridTime
