@@ -116,15 +116,13 @@ export class KeyCoordinator {
     if (options.salvage) return salvage(this.#deps, started.plan)
     const { explanation } = started
     const mustInclude = options.context?.seen ?? null
-    const { plan, found: read } = await readUnderCurrentSettings(
-      this.#deps,
-      this.#reach,
-      started.plan,
-      unchanged,
+    const { plan, found: read } = await readUnderCurrentSettings(this.#deps, started.plan, {
+      reach: this.#reach,
+      readPlanOf: unchanged,
       mustInclude,
       explanation,
       setUpFirst,
-    )
+    })
     // The context's versions may have been evicted. A miss is never stale, so report one, unless a fallback answered.
     if (read.type === 'context-not-reached' && plan.settings.eviction && read.receipt.hinted === 0)
       return { ...read, type: 'not-found', context: options.context ?? null }
@@ -216,7 +214,7 @@ export class KeyCoordinator {
     const given = givenContextOf(options)
     const readPlanOf = (plan: KeyPlan): KeyPlan =>
       baseReadPlan(given ? plan : byPrimaries(plan), deps.clock.monotonic())
-    const { plan, found } = await readUnderCurrentSettings(deps, reach, started.plan, readPlanOf, null, explanation)
+    const { plan, found } = await readUnderCurrentSettings(deps, started.plan, { reach, readPlanOf, explanation })
     if (found.type !== 'read') return found
     const visible = shown(found)
     if (preconditionFails(options.precondition, visible, found.keyState.versions)) {

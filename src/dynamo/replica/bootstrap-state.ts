@@ -19,8 +19,8 @@ const LEAVING = 'leaving/'
 export class BootstrapState {
   readonly #storage: Storage
   #isWholeStorage: boolean
-  /** Identifies this bootstrap. A sync that was requested before it began must not complete a partition. */
-  #syncId: string
+  /** Identifies the latest bootstrap of the whole storage. It is the value of the `filling` marker. */
+  #rebuildId: string
   readonly #done = new Set<PartitionId>()
   readonly #clusterView: () => ClusterView | null
   /** The partitions received during streaming. `#arrivedFor` is the members digest of that membership change. */
@@ -46,7 +46,7 @@ export class BootstrapState {
     this.#clusterView = clusterView
     const marker = storage.catalog(ALL)
     this.#isWholeStorage = marker !== undefined
-    this.#syncId = marker === undefined ? '' : Buffer.from(marker).toString('latin1')
+    this.#rebuildId = marker === undefined ? '' : Buffer.from(marker).toString('latin1')
     for (const name of storage.catalogNames(DONE)) this.#done.add(Number(name.slice(DONE.length)))
     for (const name of storage.catalogNames(LEAVING)) this.leaving.add(Number(name.slice(LEAVING.length)))
   }
@@ -71,21 +71,24 @@ export class BootstrapState {
 
   /** An id that changes whenever the local copy of the partition is dropped or starts bootstrapping again. */
   copyIdOf(partition: PartitionId): string {
-    return `${this.#syncId}/${this.#dropped.get(partition) ?? 0}`
+    return `${this.#rebuildId}/${this.#dropped.get(partition) ?? 0}`
   }
 
   /** Marks every partition as bootstrapping, and resolves when that is durable. */
-  async begin(syncId: string): Promise<void> {
+  async begin(rebuildId: string): Promise<void> {
     this.#isWholeStorage = true
-    this.#syncId = syncId
+    this.#rebuildId = rebuildId
     this.#done.clear()
     for (const name of this.#storage.catalogNames(DONE)) this.#storage.setCatalog(name, null)
-    await this.#storage.synced(this.#storage.setCatalog(ALL, Buffer.from(syncId, 'latin1')))
+    await this.#storage.synced(this.#storage.setCatalog(ALL, Buffer.from(rebuildId, 'latin1')))
   }
 
-  /** Identifies the current bootstrap. It changes with a new storage, a membership change or a dropped partition. */
+  /**
+   * The id that a bootstrap's sync requests carry. It changes with a new storage, a membership change or a dropped
+   * partition, and a sync that was requested under an earlier id must not complete a partition.
+   */
   get syncId(): string {
-    return `${this.#syncId}/${this.#streamingDigest}/${this.#drops}`
+    return `${this.#rebuildId}/${this.#streamingDigest}/${this.#drops}`
   }
 
   /** The members digest while a membership change is streaming, otherwise ''. */

@@ -90,7 +90,7 @@ export class Maintenance {
    * record first gets back the causal history that it had left to the clock. The clock then shrinks to the dots of the
    * surviving versions, and every partition is marked as bootstrapping.
    */
-  async rebuildAfterCorruption(syncId: string): Promise<void> {
+  async rebuildAfterCorruption(rebuildId: string): Promise<void> {
     for (const partition of this.#storage.partitions()) {
       const before = this.#storage.clockOf(partition).clone()
       const kept = DotSet.empty()
@@ -107,7 +107,7 @@ export class Maintenance {
       // Yield, so that the node keeps answering liveness checks.
       await sleep(this.#clock, 0)
     }
-    await this.#bootstrap.begin(syncId)
+    await this.#bootstrap.begin(rebuildId)
     await this.#storage.quarantineDone()
   }
 }

@@ -79,6 +79,7 @@ export type Peeked = LocalRead | LoadingRead | 'as-expected' | 'needs-full-read'
 export type LoadingRead = Promise<LocalRead | 'needs-full-read'>
 
 export interface PeekOptions {
+  /** Whether the record must be synced to disk before it is returned. */
   readonly durable: boolean
   /** Whether values are copied. If not, they are valid only until the next change. */
   readonly copies: boolean
@@ -340,21 +341,29 @@ export class Replica {
     return rest.subtract(record.past).subtract(DotSet.of(...record.versions.map((v) => v.dot)))
   }
 
-  /** A fast `localRead`. `expected` names what the caller holds already, by its only dot or by its digest. */
+  /**
+   * Reads a key for the fast path (`coordinator/read/fast-read.ts`). Unlike `localRead`, it never waits for an fsync, and
+   * leaves every unusual case to that method. `expected` describes the copy that the coordinator already has: the dot of
+   * its only version, or else its digest. If this replica has the same, no value needs to be loaded or sent.
+   */
   peek(name: KeyName, how: PeekOptions, expected: Dot | string | null): Peeked {
     const entry = how.copies
       ? this.#storage.memtable.get(name.partition, name.bucket, name.key)
       : this.#records.entry(name)
+
+    // 1. Give up if the answer would need a flag, or the record is not durable yet.
     if (this.isBootstrapping(name.partition)) return 'needs-full-read'
     if (entry && how.durable && entry.lsn > this.#storage.syncedLsn) return 'needs-full-read'
     if (entry && this.#bootstrap.predatesMove(entry.lsn)) return 'needs-full-read'
 
+    // 2. Decode the record. A Paxos read can use only this acceptor's own vote, and only from memory.
     const record = this.#recordRead(name, entry)
     if (record === undefined) return this.#readOf(name, entry, record)
     const { versions, tokenTombstones } = record
     const isOnDisk = entry !== undefined && hasRefs(entry.bytes)
     if (how.isPaxosRead && (isOnDisk || !isOwnVote(versions))) return 'needs-full-read'
 
+    // 3. Confirm the coordinator's copy, or return this one.
     const hasOnlyOneVersion = versions.length === 1 && tokenTombstones.length === 0
     const expectsDot = expected !== null && typeof expected === 'object'
     if (hasOnlyOneVersion && expectsDot && holds(versions, expected)) return 'as-expected'
@@ -364,6 +373,7 @@ export class Replica {
     return { keyState, bootstrapping: false, predatesMove: false, evictedUpTo: undefined }
   }
 
+  /** The rest of `peek` for a record with values in files. A large or damaged value is left to `localRead`. */
   #peekOnDisk(name: KeyName, how: PeekOptions, expected: Dot | string | null): Peeked {
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key) as MemtableEntry
     const read = this.#readOf(name, entry, decodeRecord(entry.bytes))

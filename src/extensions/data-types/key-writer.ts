@@ -296,10 +296,11 @@ export class KeyWriter<State> {
     const plan = this.#planOf(job)
     if (!needsRead(job)) return readCurrent(this.#deps, this.#reach, plan, mustInclude, explanation)
     const readPlanOf = (asked: KeyPlan): KeyPlan => baseReadPlan(asked, this.#deps.clock.monotonic())
-    const read = await readUnderCurrentSettings(this.#deps, this.#reach, plan, readPlanOf, mustInclude, explanation)
+    const params = { reach: this.#reach, readPlanOf, mustInclude, explanation }
+    const read = await readUnderCurrentSettings(this.#deps, plan, params)
     const lowered = read.found.type === 'read' ? plan : this.#planOf(job)
     if (lowered.r >= plan.r) return read
-    return readUnderCurrentSettings(this.#deps, this.#reach, lowered, readPlanOf, mustInclude, explanation)
+    return readUnderCurrentSettings(this.#deps, lowered, params)
   }
 
   /** Applies the jobs' edits in order, and answers the jobs that are refused or have nothing to write. */

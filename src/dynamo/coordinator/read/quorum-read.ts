@@ -281,19 +281,26 @@ export interface ReadUnderSettings {
   readonly found: ReadResult | Failure
 }
 
+export interface ReadParams {
+  /** Waits for links to the replicas. Null for a best-effort read, which does not wait. */
+  readonly reach: QuorumReachability | null
+  /** Derives the read's plan from the request's, as when the read before a write gets only a share of its time. */
+  readonly readPlanOf: (plan: KeyPlan) => KeyPlan
+  /** The dots of the client's context, which the result has to cover. */
+  readonly mustInclude?: DotSet | null
+  readonly explanation: Explanation | null
+  /** Sets up the first round of a read that has begun on the fast path. */
+  readonly setUpFirst?: SetUpRound | undefined
+}
+
 /**
  * Reads a key, and repeats the read if the ring or bucket settings changed meanwhile, so that it is not judged by an
- * outdated R. Returns the result with its plan. `readPlanOf` adapts the plan for the read. `reach` waits for links to
- * the replicas; it is null for best-effort reads.
+ * outdated R. Returns the result with the request's latest plan.
  */
 export async function readUnderCurrentSettings(
   deps: ReadingDeps,
-  reach: QuorumReachability | null,
   first: KeyPlan,
-  readPlanOf: (plan: KeyPlan) => KeyPlan,
-  mustInclude: DotSet | null,
-  explanation: Explanation | null,
-  setUpFirst: SetUpRound = setUpRound,
+  { reach, readPlanOf, mustInclude = null, explanation, setUpFirst = setUpRound }: ReadParams,
 ): Promise<ReadUnderSettings> {
   let plan = first
   for (let reads = 1; ; reads++) {

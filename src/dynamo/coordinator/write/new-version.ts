@@ -1,5 +1,9 @@
 // Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry,
-// and in `lww` buckets reissues a write that was superseded by a greater timestamp (see `timestamps.ts`).
+// and sends the version to a quorum.
+//
+// In a `siblings` bucket that is all. In an `lww` bucket the greatest timestamp wins, so a new write can lose to an
+// earlier one whose coordinator's clock was ahead. The write is then *reissued*: written once more, with a new dot and a
+// timestamp above the winner's (`timestamps.ts`).
 
 import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../../core/causality/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
@@ -30,10 +34,13 @@ import {
 import { withUnknownOutcome } from '../write-result.ts'
 import { type WriteAttempt, type StartedRequest, write, type QuorumWriteResult } from './quorum-write.ts'
 
+/** A write before it has a dot and a timestamp. */
 export interface VersionDraft {
   /** Null for a tombstone. */
   readonly content: Content | null
+  /** The versions that the write supersedes. */
   readonly context: CausalContext
+  /** Identifies the attempts of one write with an idempotency key. Null without such a key. */
   readonly token: AttemptToken | null
   /** When the request arrived. This time orders the write, however long its preliminary read took. */
   readonly arrivedAt: HybridTime
@@ -50,8 +57,8 @@ export interface WrittenVersion extends QuorumWriteResult {
   readonly attempt: WriteAttempt
   readonly context: CausalContext
   /**
-   * The write must not be reported as strict, whichever replicas acknowledged it: an earlier strict write may have a
-   * greater timestamp, or this write may not supersede every version that it should.
+   * Whether a strict receipt is ruled out, whichever replicas acknowledged the write. It is if an earlier strict write
+   * may have a greater timestamp, or if this write may not supersede every version that it should.
    */
   readonly isUnproven: boolean
 }
@@ -61,6 +68,7 @@ const EXPIRES_AT_MAX_MS = 8_640_000_000_000_000
 /** A write that took longer than this is reissued only if a timestamp in the future superseded it. */
 const REISSUE_MS_MAX = 1000
 
+/** Writes the draft as a new version, whose timestamp follows those of the versions that it supersedes. */
 export function writeNewVersion(
   deps: TimestampDeps,
   reach: QuorumReachability,
@@ -73,7 +81,7 @@ export function writeNewVersion(
   const context = isLww && read ? withTimestampAtLeast(draft.context, latestKnown(read)) : draft.context
   const isFuture = context !== EMPTY_CONTEXT && isInFuture(deps, latestTimestampIn(context))
   if (!isFuture) return allocateAndWrite(deps, reach, started, draft, context, null)
-  // Only skewed clocks lead here.
+  // A clock was ahead, so the context's timestamp is in the future. Replicas accept a later one only if they store it.
   return followFutureContext(deps, reach, plan, context).then((skew) =>
     allocateAndWrite(deps, reach, started, draft, skew.context, skew),
   )
@@ -95,7 +103,7 @@ function allocateAndWrite(
   const { name, settings } = plan
   const { read } = draft
 
-  // 1. Make the version. Refuse it after its fence, or if the context with the new dot would be too large to return.
+  // 1. Make the version. Refuse it if it is too late for its fence, or if its context would be too large to return.
   const attempt = allocate(deps, name.partition, draft, context, skew?.predecessor)
   if (attempt === null) return Promise.resolve(outsideFence(deps, plan, 'not-applied'))
   if (isTooLargeWith(context, attempt.version)) {
@@ -123,7 +131,10 @@ function mayLackVersion(read: ReadResult | null, skew: PreparedContext | null): 
   return read?.mayMissWrites === true || skew?.mayLeaveDuplicate === true
 }
 
-/** What is known, without asking again, about the place of a write's timestamp among those of earlier writes. */
+/**
+ * Decides, from the replies so far, whether an earlier write may have a greater timestamp than this one. Only
+ * `may-be-superseded` needs a further check. `unordered` means that the bucket does not order writes by timestamp.
+ */
 export function orderOfWrite(
   settings: KeyPlan['settings'],
   { result, effectivePlan }: QuorumWriteResult,
@@ -139,7 +150,7 @@ export function orderOfWrite(
 
 /**
  * Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. Returns null if its
- * timestamp would be too great.
+ * timestamp would exceed `timestampMax`.
  */
 function allocate(
   deps: TimestampDeps,
@@ -181,9 +192,9 @@ export function lifetimeOf(
 }
 
 /**
- * Replicates an earlier attempt of an idempotent write to a quorum. In `lww`, an attempt that is no longer the latest
- * version may have been overwritten, or may have been superseded by an earlier write's greater timestamp without being
- * reissued. No replica knows which.
+ * Replicates an earlier attempt of an idempotent write to a quorum. In `lww`, the receipt is strict only if that attempt
+ * is still the latest version. Otherwise no replica can tell whether a later write has overwritten it, or whether it
+ * lost to an earlier write's greater timestamp and was never reissued.
  */
 export async function writeAgain(
   deps: TimestampDeps,
@@ -214,7 +225,8 @@ async function reissueIfSuperseded(
   const { keyState, isConclusive } = known
   const isUnproven = first.isUnproven || !isConclusive
   if (!isSuperseded(first, known)) return { ...first, isUnproven }
-  // Another attempt may have been acknowledged, and later writes may have followed it, so this one is not reissued.
+  // The client has sent this write twice. The other attempt may have been acknowledged and then overwritten, so
+  // reissuing this one could undo a later write.
   if (hasOtherAttempt(keyState, version)) {
     const winner = keyState.versions.find((other) => areDuplicateAttempts(other, version))
     if (winner === undefined) return { ...first, isUnproven: true }
@@ -223,7 +235,8 @@ async function reissueIfSuperseded(
     return { ...again, hadLiveValue: first.hadLiveValue }
   }
   const predecessor = await replicateIfInFuture(deps, reach, plan, known)
-  // During a delay, this write or its retry may have been read and overwritten. Reissuing it would apply it twice.
+  // If the write was slow or this process paused, a client may have read and overwritten it meanwhile. Reissuing it
+  // would then apply it twice.
   const isSlow = deps.clock.monotonic() - sentAt > REISSUE_MS_MAX && !isInFuture(deps, latestKnown(known))
   if (isSlow || deps.pauses.endedSince(sentAt)) return { ...first, isUnproven: true }
   // The second attempt supersedes the first, wherever that was stored.
@@ -260,6 +273,7 @@ function latestTimestampIn({ timestamp, tokenTombstones }: CausalContext): Hybri
   return tokenTombstones.reduce((latest, tombstone) => Math.max(latest, tombstone.timestamp), timestamp)
 }
 
+/** Whether the key state has a version or token tombstone of another attempt of the same idempotent write. */
 function hasOtherAttempt({ versions, tokenTombstones }: KeyState, version: Version): boolean {
   const use = tokenUseOf(version)
   if (use === null) return false

@@ -79,10 +79,11 @@ export async function reread(
     r: Math.max(asked.bucketR, effectiveQuorum('quorum', asked.n)),
     isBinding: false,
   })
+  const params = { reach: isOptional ? null : reach, readPlanOf, explanation: null }
   // Allow a second try, because the first may only discover that peers closed their links during the pause.
   for (let left = isOptional ? 1 : 2; left > 0; left--) {
     const beganAt = deps.clock.monotonic()
-    const { found } = await readUnderCurrentSettings(deps, isOptional ? null : reach, plan, readPlanOf, null, null)
+    const { found } = await readUnderCurrentSettings(deps, plan, params)
     if (found.type === 'read') return { found, beganAt }
   }
   return null

@@ -121,7 +121,7 @@ async function findBase(
   const readPlanOf = (plan: KeyPlan): KeyPlan =>
     baseReadPlan(supersedesRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
   const { plan, found } = mustSucceed
-    ? await readUnderCurrentSettings(deps, reach, first, readPlanOf, mustInclude, explanation)
+    ? await readUnderCurrentSettings(deps, first, { reach, readPlanOf, mustInclude, explanation })
     : await readCurrent(deps, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')
@@ -161,10 +161,10 @@ export async function readCurrent(
   // Wait for the links that the write needs anyway, but not for a read quorum.
   await reach.enoughToWrite(first)
   const readPlanOf = (plan: KeyPlan): KeyPlan => withHalfTimeout(plan, deps.clock.monotonic())
-  let last = await readUnderCurrentSettings(deps, null, first, readPlanOf, mustInclude, explanation)
+  const bestEffort = { reach: null, readPlanOf, explanation }
+  let last = await readUnderCurrentSettings(deps, first, { ...bestEffort, mustInclude })
   if (last.found.type === 'read') return { ...last, includesContext: true }
-  if (last.found.type === 'context-not-reached')
-    last = await readUnderCurrentSettings(deps, null, last.plan, readPlanOf, null, explanation)
+  if (last.found.type === 'context-not-reached') last = await readUnderCurrentSettings(deps, last.plan, bestEffort)
   // Try all reachable replicas, then any single one. Each try may use half of the remaining time, so there are only
   // two.
   const most = reach.count(byPrimaries(last.plan), last.plan.r - 1)
@@ -172,7 +172,7 @@ export async function readCurrent(
     if (last.found.type === 'read') break
     // N may have fallen since `r` was chosen.
     const withLowerR = (plan: KeyPlan): KeyPlan => ({ ...readPlanOf(plan), r: Math.min(r, plan.n) })
-    last = await readUnderCurrentSettings(deps, null, last.plan, withLowerR, null, explanation)
+    last = await readUnderCurrentSettings(deps, last.plan, { ...bestEffort, readPlanOf: withLowerR })
   }
   return { ...last, includesContext: false }
 }

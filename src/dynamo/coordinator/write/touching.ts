@@ -68,15 +68,8 @@ export class Touching {
     let current = first
     for (let tries = 1; ; tries++) {
       const readPlanOf = (plan: KeyPlan): KeyPlan => baseReadPlan(withLatestVersion(plan, tries), clock.monotonic())
-      const read = await readUnderCurrentSettings(
-        this.#deps,
-        this.#reach,
-        current,
-        readPlanOf,
-        mustInclude,
-        explanation,
-      )
-      const { plan, found } = read
+      const params = { reach: this.#reach, readPlanOf, mustInclude, explanation }
+      const { plan, found } = await readUnderCurrentSettings(this.#deps, current, params)
       if (found.type !== 'read') return partial ?? found
       // Check again: the read may have updated the bucket's settings or a member's feature level.
       const lateRefusal = this.#refusal(plan)
