@@ -8,7 +8,7 @@ import type { AuditLog, AuditedCall } from './audit-log.ts'
 import { type Rejected, rejected, type Principal } from './requests.ts'
 import { type Permission, Scopes } from './scopes.ts'
 
-/** A client that presented no token. While authentication is off, every client is this one. */
+/** A client that presented no token. While authentication is off, every client gets this principal. */
 export const ANONYMOUS: Principal = { name: null, credential: 'none' }
 const INVALID: Principal = { name: null, credential: 'invalid' }
 
@@ -30,7 +30,7 @@ const EVERY_SCOPE: readonly string[] = ['admin']
 
 export class AccessControl {
   readonly #authentication: Authentication | null
-  /** By hash. A client cannot choose the hash of its guess, so the time of a look-up tells it nothing about a token. */
+  /** The tokens, by hash. A client cannot choose the hash of its guess, so the time of a look-up reveals no token. */
   #tokens: ReadonlyMap<string, { readonly principal: Principal; readonly scopes: Scopes }> = new Map()
   readonly #listeners: (() => void)[] = []
 
@@ -69,7 +69,7 @@ export class AccessControl {
     return this.isEnabled ? (this.#tokens.get(credential)?.scopes.names ?? []) : EVERY_SCOPE
   }
 
-  /** Logs nothing, so it suits filtering a list down to what the principal may see. */
+  /** Whether the principal has the permission. Unlike `authorize`, it logs nothing, so it suits filtering a list. */
   allows(principal: Principal, permission: Permission, bucket?: string): boolean {
     if (!this.isEnabled || permission === 'open') return true
     return this.#tokens.get(principal.credential)?.scopes.grant(permission, bucket) === true

@@ -21,8 +21,9 @@ import { type Caller, type Rejected, rejected } from './requests.ts'
 import { STARTS_MIN, TurnBudget } from './turn-budget.ts'
 import { QUEUE_INTERVAL_MS, type Times, WaitQueue } from './wait-queue.ts'
 
+/** The load is *modest* while at most this many callers have running or waiting operations. */
 export const MODEST_CALLERS = 512
-/** Waiting and running together. */
+/** The limit on running and waiting operations together. */
 export const OPERATIONS_MAX = 16_384
 /** The byte limit is half of a link's send queue. The last operation to enter a pool may exceed it. */
 export const SHARED_POOL: Usage = { operations: 2048, bytes: 16 * 1024 * 1024 }
@@ -43,6 +44,7 @@ export interface EventLoop {
   nextTurn(callback: () => void): void
 }
 
+/** One or more operations that are admitted together. `Operation` in `intake.ts` implements it. */
 export interface Work {
   /** If undefined, the work counts as a separate caller that never disconnects. */
   readonly caller: Caller | undefined
@@ -52,7 +54,7 @@ export interface Work {
   readonly bytes: number
   /** How long the work may wait for busy replicas, or in an overloaded queue. */
   readonly timeoutMs: number
-  /** Equal for operations that wait for the same replicas. Called only if the shared pool is full. */
+  /** Names the work's flow, which operations on the same replicas share. Called only if the shared pool is full. */
   flow(): string
   /** Splits the work into single operations. Called only if there are several and the shared pool is full. */
   split(): readonly Work[]
@@ -90,7 +92,7 @@ interface Flow {
   readonly name: string
   readonly usage: Usage
   readonly queue: WaitQueue<Waiter>
-  /** In running time: when an operation last left the queue, or 0. */
+  /** When an operation last left the queue, in running time. 0 if none has. */
   movedAtMs: number
 }
 
@@ -122,7 +124,8 @@ export class Admission {
 
   /**
    * True if any operation would be refused now. A front end asks before it spends time on parsing a request.
-   * `isOverdue`: the request's connection has waited too long to be read. A refusal counts as `operations`.
+   * `isOverdue` says that the request's connection has waited too long to be read. A refusal adds `operations` to the
+   * count of shed operations.
    */
   refusesAll(isOverdue = false, operations = 1): boolean {
     if (isOverdue) this.#shed.cpu += operations
@@ -133,7 +136,10 @@ export class Admission {
     return true
   }
 
-  /** Call after accepting a connection. Node accepts one per turn, so long turns would delay health checks. */
+  /**
+   * Makes the next turn short if anything is waiting. Call it after accepting a connection: Node accepts only one per
+   * turn, so long turns would delay health checks.
+   */
   shortenTurn(): void {
     if (this.#turnQueue.length + this.#reads.length > 0) this.#budget.shortenNext()
   }
@@ -199,7 +205,7 @@ export class Admission {
     })
   }
 
-  /** True if the budget has held back operations or connections. */
+  /** Starts waiting operations and resumes paused connections, within the budget. Returns whether any are left. */
   #startWaiting(): boolean {
     const now = this.#now()
     const isOverloaded = this.#turnQueue.isOverloaded(now) && !this.#isModest

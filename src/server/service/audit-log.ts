@@ -18,7 +18,7 @@ export interface AuditedCall {
 }
 
 export const AUDIT_WINDOW_MS = 10_000
-/** Lines per token and window. */
+/** The limits on lines, per token and window. */
 export const REFUSED_LINES_MAX = 20
 const ADMINISTRATIVE_LINES_MAX = 1000
 /** Tokens come and go, so the budgets are reset if there are ever this many. */
@@ -51,7 +51,7 @@ export class AuditLog {
     if (fields !== null) this.#logger.warn({ ...fields, reason }, 'access refused')
   }
 
-  /** Null if the budget is used up. */
+  /** Returns the fields of a log line, or null if the token's budget of lines is used up. */
   #fields(
     audit: string,
     linesMax: number,

@@ -54,11 +54,13 @@ export class Intake {
     this.admit(new Operation(this, method, request, options, items, receiver))
   }
 
+  /** Admission control calls `Operation.start` when it is the operation's turn, or `Operation.refuse`. */
   admit(operation: Operation): void {
     if (this.#admission === null) operation.start(null)
     else this.#admission.run(operation)
   }
 
+  /** Adds an admitted operation to the batch that `#flush` passes to the coordinator at the end of this turn. */
   join(operation: Operation): void {
     if (this.#joined.push(operation) === 1) this.node.endOfTurn(this.#flush)
   }
@@ -167,7 +169,7 @@ class Operation implements Work, Call {
     })
   }
 
-  /** A context is sealed to its item's key. */
+  /** The request of one item. It has the item's key, for which the outcome's context is sealed. */
   #requestAt(at = 0): RequestOf<Method> {
     const item = this.options.ignoresContext ? undefined : this.items?.[at]
     return item === undefined ? this.#request : withItem(this.#request, item)
@@ -196,7 +198,10 @@ class Operation implements Work, Call {
     this.#receiver.reject(error, at)
   }
 
-  /** The number of flows does not depend on the number of buckets or keys, so clients cannot multiply the reserves. */
+  /**
+   * Names the operation's flow in admission control by its replicas and quorum. The name includes no bucket or key, so a
+   * client cannot get more reserves by using more of those.
+   */
   flow(): string {
     const { node } = this.#intake
     const { bucket, key, r, w }: Options = this.options

@@ -11,7 +11,7 @@ export const FIRST_PAGE: PagePosition = { listing: 0, cursor: '' }
 
 const BATCH_KEYS_MIN = 32
 const BATCH_KEYS_MAX = 256
-/** A delete reads its key's value. */
+/** The limit on the values of one batch. It is needed because a delete first reads its key's value. */
 const BATCH_BYTES_MAX = 32 * 1024 * 1024
 
 /** The position after a page that has ended with `cursor`. Null after the last page of the last listing. */
@@ -23,11 +23,11 @@ export function nextPage({ listing }: PagePosition, cursor: string | null, listi
 export interface BatchPace {
   /** The size of the first batch, a power of two. */
   readonly keysFirst: number
-  /** After a batch that takes longer, the next is smaller. */
+  /** After a batch that takes longer than this, the next one is smaller. */
   readonly batchMsMax: number
 }
 
-/** The deletes of a batch share one timeout, so batches grow only while the cluster is quick. */
+/** Splits pages into batches. The deletes of a batch share one timeout, so batches grow only while they finish quickly. */
 export class DeleteBatches {
   readonly #node: { readonly largestValueBytes: number }
   readonly #monotonic: () => number

@@ -26,7 +26,7 @@ export class KvService {
   readonly access: AccessControl
   readonly watchers: Watchers
   readonly snapshots: Snapshots
-  /** Null under the default policy, which needs no check. */
+  /** Applies `--new-buckets`. Null under the default policy, which needs no check. */
   readonly newBuckets: NewBuckets | null
   readonly #deps: MethodDeps
   /** The only way to the coordinator. */
@@ -73,7 +73,7 @@ export class KvService {
     else this.#intake.add(method, request, options, items, receiver)
   }
 
-  /** The late copy of a write gets that write's result instead (`late-copies.ts`). */
+  /** Answers with the refusal, unless the request is the late copy of an earlier write (`late-copies.ts`). */
   #refuse<M extends Method>(
     method: M,
     request: RequestOf<M>,

@@ -1,8 +1,9 @@
-// A write whose expiry has passed is refused. But it may be the copy of one that came in time, as when a proxy repeats a
-// request, and the refusal would then make its client write again. So an atomic bucket is first asked for the earlier result.
+// Recognizes a *late copy*: the duplicate of a write that arrived in time, as when a proxy repeats a request, which
+// itself arrives after the value's expiry. A write whose expiry has passed is normally refused, but that refusal would
+// make the client write again. So an atomic bucket is first asked for the result of the earlier write.
 //
-// That needs no operation of its own: a retry that is older than the result window gets its result if the key still has it,
-// and is never applied.
+// The lookup needs no operation of its own. It is sent as a retry that is older than the result window, which gets the
+// earlier result if the key still has it, and is never applied.
 
 import { RESULT_WINDOW_MS } from '../../core/atomic/result-window.ts'
 import type { NodeApi } from '../node/api.ts'
@@ -13,7 +14,10 @@ interface Write {
   readonly ops?: readonly object[] | undefined
 }
 
-/** The request that only looks up the result of `write`, and otherwise gets `retry-too-old`. Null unless it may be a late copy. */
+/**
+ * Returns a request that looks up the earlier result of `write`, and gets `retry-too-old` if there is none. Returns null
+ * if `write` cannot be a late copy.
+ */
 export function lookupOf<W extends Write>(write: W, node: Pick<NodeApi, 'nowMs' | 'getBucket'>): W | null {
   const { bucket, idempotencyKey, ops } = write
   const nowMs = node.nowMs()
@@ -23,7 +27,7 @@ export function lookupOf<W extends Write>(write: W, node: Pick<NodeApi, 'nowMs' 
   return { ...valid, expectConflict: 'atomic', retryAgeMs: RESULT_WINDOW_MS, hedgeGeneration: undefined }
 }
 
-/** Replaces an expiry that has passed by the shortest life. An idempotency key does not cover the expiry. */
+/** Replaces an expiry that has passed by a TTL of 1 ms. It stays the same write: an idempotency key ignores the expiry. */
 export function withValidExpiry<W extends object>(write: W, nowMs: number): W {
   return hasExpired(write, nowMs) ? { ...write, expiresAtMs: undefined, ttlMs: 1 } : write
 }

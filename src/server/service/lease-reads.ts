@@ -1,5 +1,5 @@
-// Alternates the two parts of a lease read: an attempt, which is ordinary work, and a wait for another holder, which is
-// not. Limits on concurrent work apply to each attempt alone, so a waiter holds no slot and its wait is not queue age.
+// Runs a lease read, which alternates between reading the key and waiting for the client that holds its lease. Only
+// the reads pass admission control, so a waiting caller holds no slot, and its wait does not count as time in a queue.
 
 import type { LeaseReadRequest, LeaseReadResult, Rejected } from './requests.ts'
 

@@ -5,7 +5,7 @@ export interface ServiceLimits {
   readonly valueBytesMax: number
   /** Combined size of the metadata names and values of one value, in bytes. */
   readonly metaBytesMax: number
-  /** Watches and readers of change feeds together. By default `WATCHERS_MAX`. */
+  /** The limit on watches and readers of change feeds together. By default `WATCHERS_MAX`. */
   readonly watchersMax?: number
 }
 
@@ -48,12 +48,12 @@ export const LIST_OFFSETS: number = 2 ** 52
 export const CURSOR_CHARS_MAX = 8192
 
 export const WATCHERS_MAX = 8000
-/** Each may hold a page of several MiB. */
+/** Lower than `WATCHERS_MAX`, because each reader of a feed may hold a page of several MiB. */
 export const FEED_READERS_MAX = 256
 /** Changes in one page of a feed, which is also the default. */
 export const CHANGES_LIMIT_MAX = 1000
 export const CHANGES_CURSOR_CHARS_MAX: number = 1024 * 1024
 export const SHARDS_MAX = 1024
 
-/** Admission control counts values up to this size as operations only. */
+/** Admission control does not count the bytes of a value up to this size, only its operation. */
 export const SMALL_VALUE_BYTES = 4096

@@ -119,7 +119,7 @@ export interface MethodRules<M extends Method> {
   readonly permission: BucketPermission
   /** Its name in the audit log. */
   readonly operation: string
-  /** Returns the result instead if the request is refused. */
+  /** Validates the request, and returns the coordinator's options. If the request is refused, returns the result. */
   readonly optionsOf: (request: RequestOf<M>, deps: MethodDeps) => OptionsOf<M> | ResultOf<M>
   readonly resultOf: (outcome: OutcomeOf<M>, request: RequestOf<M>, deps: MethodDeps) => ResultOf<M>
 }
@@ -502,7 +502,7 @@ function whyBadContext(token: string): string {
   return 'Quorate-Context is altered, or belongs to another key or cluster; send the one from a response for this key unchanged (`latest` works on PUT and DELETE only)'
 }
 
-/** Null if there is no context, or if its token would exceed 4 KiB. */
+/** Seals a context into its token. Null if there is no context, or if the token would exceed 4 KiB. */
 export function seal(
   { bucket, key, ignoresContext }: Pick<KeyRequest, 'bucket' | 'key' | 'ignoresContext'>,
   context: CausalContext | null,

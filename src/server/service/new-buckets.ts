@@ -22,7 +22,7 @@ export const MIRROR_BUCKET = 'quorate-mirror'
 const PLAYGROUND_BUCKET = 'playground'
 
 const BOTH: readonly NewBucketMode[] = ['lww', 'atomic']
-/** The writes, each with the new modes that take it. */
+/** For each kind of write, the modes of a new bucket that would accept it. */
 const MODES: Partial<Record<Method, readonly NewBucketMode[]>> = {
   put: BOTH,
   delete: BOTH,
@@ -50,9 +50,9 @@ export class NewBuckets {
   }
 
   /**
-   * Takes an authorized operation on a bucket that has a policy. Returns null if the operation may start at once: it is a
-   * read, or an empty `siblings` bucket refuses it anyway. Otherwise resolves with its rejection, or with null once it should
-   * be offered again.
+   * Applies the policy to an authorized operation on an unconfigured bucket. Returns null if the operation may start at
+   * once, because it is a read or an empty `siblings` bucket refuses it anyway. Otherwise returns a promise, which gives
+   * the operation's rejection, or null when the operation should pass admission control again.
    */
   prepare(method: Method, write: Write): Promise<Rejected | null> | null {
     const { bucket, expectConflict: expected } = write
@@ -64,7 +64,8 @@ export class NewBuckets {
       return this.#wait(write, null, suitable)
     if (policy === 'refuse' || !modes.includes(policy)) return null
     if (write.lease !== undefined || write.precondition?.type === 'match') return null
-    // An expectation must reveal a deletion, because the deleted bucket may have had other settings, such as eviction.
+    // A write that expects a mode does not recreate a deleted bucket. Its client must learn of the deletion, because
+    // the bucket may have had other settings, such as eviction.
     const isExpected = expected === undefined || (expected === policy && this.#node.generationOf(bucket) === 0)
     return isExpected ? this.#wait(write, policy, policy) : null
   }

@@ -63,10 +63,13 @@ export type PrefixResult =
     }
   | PrefixFailure
 
-/** As many as `POST /v1/batch` runs at once. Smaller batches take more CPU time for each key. */
+/** The size of the first batch, as in `POST /v1/batch`. Smaller batches take more CPU time for each key. */
 const BATCH_KEYS_FIRST = 128
 
-/** A cursor begins with what its delete has found of hints. A mark is not a hexadecimal digit, unlike the tag after it. */
+/**
+ * The letter at the start of a cursor that says whether an earlier page found pending hints. No mark is a hexadecimal
+ * digit, so it cannot be confused with the tag that follows it.
+ */
 const HINT_MARKS: Readonly<Record<RemainingHints, string>> = { none: '', undeliverable: 'u', delivering: 'h' }
 
 const NO_PREFIX = rejected('bad-option', 'the prefix is empty')
@@ -90,7 +93,7 @@ class PageDeletion {
   readonly #endsAt: number
   /** Binds a cursor to its request. A delete that took the cursor of a dry run would skip keys. */
   readonly #cursorTag: string
-  /** Null at the end. */
+  /** Where the next listing begins. Null after the last page. */
   #position: PagePosition | null = null
   /** How many more keys the page may list. */
   #room: number
@@ -131,7 +134,7 @@ class PageDeletion {
     return { type: 'deleted', deleted: this.#deleted, cursor, hintsPending: hints !== 'none' }
   }
 
-  /** `earlier` is what the earlier pages have found, if that is known. */
+  /** Waits for the bucket's hints, and returns which remain. `earlier` is the result of the earlier pages, if known. */
   async #awaitHints(earlier: RemainingHints | null): Promise<RemainingHints> {
     // One wait has timed out, so another would probably only slow down every page.
     if (earlier === 'delivering') return earlier
@@ -178,7 +181,7 @@ class PageDeletion {
     })
   }
 
-  /** Returns the first key that may remain, if there is one. */
+  /** Deletes the keys in batches. Returns the first key that may remain, or null if all are deleted. */
   async #deleteAll(
     keys: readonly string[],
     quorums: DeletionQuorums,
@@ -192,7 +195,7 @@ class PageDeletion {
       const timeoutMs = this.#stepMs
       const results = await Promise.all(batch.map((key) => this.#delete(key, quorums, timeoutMs)))
       const failures = results.filter((result) => result !== null)
-      // The error must not say that nothing was applied, if another of its batch may have been.
+      // The error must not say that nothing was applied, if another delete of the batch may have been.
       if (failures[0]) return { ...failures[0], cause: (failures.find(isInDoubt) ?? failures[0]).cause }
       mustPause = this.#leftMs < reserveMs || this.#request.caller?.presence === 'gone'
     }
@@ -230,7 +233,7 @@ class PageDeletion {
     return this.#endsAt - this.#deps.monotonic()
   }
 
-  /** The listing may have used up the time, and the page must still make progress. */
+  /** The timeout of a listing or a batch. It is at least a quarter of the request's, so that every page makes progress. */
   get #stepMs(): number {
     return Math.min(this.#timeoutMs, Math.ceil(Math.max(this.#leftMs, this.#timeoutMs / 4)))
   }

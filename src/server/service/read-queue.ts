@@ -14,7 +14,10 @@ export const READ_WAIT_MS_MAX = 750
 export const REFUSAL_SHARE = 0.125
 
 export interface QueuedReader {
-  /** Set from `resume` until the next turn, by which time everything that waited in the socket has been read. */
+  /**
+   * How long the connection was paused. It is set from `resume` until the next turn, by which time everything that
+   * waited in the socket has been read.
+   */
   waited: 'briefly' | 'too-long' | null
   resume(): void
 }
@@ -29,7 +32,7 @@ export class ReadQueue {
   readonly #line = new WaitQueue<Paused>()
   readonly #overdue = new WaitQueue<Paused>()
   readonly #resumed: QueuedReader[] = []
-  /** Negative after a connection used more than was left. The debt carries over to later turns. */
+  /** How many more operations this turn may read. If a connection overdraws it, the debt carries over to later turns. */
   #allowance = 1
   #refusalAllowance = 0
 
@@ -42,7 +45,7 @@ export class ReadQueue {
     return this.length + this.#resumed.length > 0
   }
 
-  /** Spends the allowance on a connection that need not wait. */
+  /** Whether a connection may be read at once. If so, its `weight` is taken from the allowance. */
   passes(weight: number): boolean {
     if (this.#allowance <= 0) return false
     this.#allowance -= weight
@@ -53,7 +56,10 @@ export class ReadQueue {
     this.#line.push(paused)
   }
 
-  /** Under a modest load no connection becomes overdue. Invariant: allowance is left only if the queue is empty. */
+  /**
+   * Begins a turn, and resumes as many connections as its allowance covers. Under a modest load no connection becomes
+   * overdue. Invariant: allowance is left only if the queue is empty.
+   */
   turn(allowance: number, nowMs: number, isModest: boolean): void {
     const line = this.#line
     for (const reader of this.#resumed.splice(0)) reader.waited = null

@@ -90,8 +90,8 @@ export interface KeyRequest extends BucketRequest {
   /** The protocol has no contexts, so none is sealed: the outcome's token is empty. */
   readonly ignoresContext?: boolean | undefined
   /**
-   * For `get` and `put`: see `Call.items`. The request's own fields are those of any item, and none may belong to one key
-   * or value, as a context token, a precondition, an idempotency key, a lease token or a content encoding does.
+   * Makes a `get` or `put` a request on several keys (`Call.items`). The request's other fields apply to every item, so it
+   * must have no context token, precondition, idempotency key, lease token or content encoding.
    */
   readonly items?: readonly Item[] | undefined
   /** For a read: how many identical client reads it represents, so that all count towards the key's request rate. */
@@ -170,14 +170,14 @@ export interface ExecuteRequest extends KeyRequest, Pick<DeleteRequest, 'idempot
 
 type OperationFields<Request> = Omit<Request, keyof BucketRequest>
 
-/** As the request of the same name. Only its key, its operand, its expiry and its precondition have an effect. */
+/** One operation, in the form of the single request of that name. Only its key, its operand, its expiry and its precondition have an effect. */
 export type TransactionOperation =
   | ({ readonly op: 'get' | 'check' | 'delete' } & OperationFields<DeleteRequest>)
   | ({ readonly op: 'put' } & OperationFields<PutRequest>)
   | ({ readonly op: 'touch' } & OperationFields<TouchRequest>)
   | ({ readonly op: 'increment' } & OperationFields<IncrementRequest>)
 
-/** It has either `ops`, or a `program` and its `keys`. */
+/** A transaction has either `ops`, or a `program` and its `keys`. */
 export interface TransactRequest
   extends
     BucketRequest,

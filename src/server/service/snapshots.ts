@@ -70,7 +70,7 @@ export class Snapshots {
       const buckets = await snapshots.bucketsOf(id)
       const rejection = this.#authorize(request.principal, 'end-snapshot', buckets)
       if (rejection !== null) return rejection
-      // No holder that answers has a part. Any other drops its own after a minute.
+      // No reachable member holds a part of the snapshot. An unreachable one drops its part after a minute.
       if (buckets.length === 0) return { type: 'ended' }
     }
     await snapshots.end(id)

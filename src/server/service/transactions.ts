@@ -36,7 +36,7 @@ export type SingleRequest = TransactionOperation & BucketRequest
 
 const NO_KEYS = rejected('bad-option', 'a transaction needs at least one operation')
 
-/** The options that all operations have in common are left to the caller. */
+/** Validates a transaction and builds its options. The caller adds those that every request has, such as the timeout. */
 export function transactOptions(
   request: TransactRequest,
   deps: Deps,
@@ -56,7 +56,7 @@ export function transactOptions(
     checkSize('writes', bytes, valueBytesMax, 'bytes') ??
     request.keys?.map(checkKey).find((rejection) => rejection !== null)
   if (refusal) return refusal
-  // A retry needs a verdict, even if an expiry has passed since the first attempt.
+  // A retry must learn the outcome of the first attempt, even if an expiry has passed since then.
   const isRetry = request.idempotencyKey !== undefined && (request.retryAgeMs ?? 0) > 0
   const ops: KeyOperation[] = []
   for (const [index, one] of requested.entries()) {

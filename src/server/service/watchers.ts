@@ -63,9 +63,9 @@ export class Watchers {
   readonly #node: WatchersNode
   readonly #deps: MethodDeps
   readonly #open: Record<Kind, Set<Entry>> = { watch: new Set(), changes: new Set() }
-  /** The watchers of a key get the same outcome, which is sealed once. */
+  /** The result for each outcome. All watchers of a key get the same outcome, so its context is sealed only once. */
   readonly #results = new WeakMap<GetOutcome, WatchResult>()
-  /** The same goes for the changes of a page that consumers share. */
+  /** The sealed changes of each page, which several consumers of a feed may share. */
   readonly #changes = new WeakMap<object, ChangesPage['changes']>()
   #isDraining = false
 
