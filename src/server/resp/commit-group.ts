@@ -1,12 +1,13 @@
-// Commits several transactions of Redis clients as one. The service locks all their keys, their programs run one after
-// another on the copies, and one decision stores what the last has left. All callers are waiting at that decision, so the
-// order is strictly serializable. The Redis protocol has no idempotency keys, so there are none to keep.
+// Commits several transactions of Redis clients as one. Here, the *members* of a group are those transactions. The
+// service locks all their keys, their programs run one after another on the copies, and one decision stores the final
+// state. All callers are still waiting at that decision, so the order is strictly serializable. The Redis protocol has
+// no idempotency keys, so there are none to keep.
 //
-// A member must not suffer for another's keys, size or time. So whatever goes wrong, short of an unknown outcome, makes
-// the members that it concerns commit alone, in the time that is left.
+// A member must not fail because of another member's keys, size or running time. So after any failure other than an
+// unknown outcome, the affected members commit alone, in the time that is left.
 //
-// Invariants: a run in a group counts only if the group has committed with it. After an unknown outcome, no member whose
-// run may have committed runs again.
+// Invariants: a run in a group counts only if the group has committed with it. After an unknown outcome, no member
+// whose run may have committed runs again.
 
 import type { Cells } from '../../core/atomic/steps.ts'
 import { reportIfBug } from '../../errors.ts'
@@ -23,13 +24,19 @@ export interface Commit {
   readonly keys: readonly string[]
   /** No run starts after this time, which is on the clock of `performance.now`. */
   readonly endsAt: number
-  /** May be called several times, but not concurrently. Only the last call counts. */
+  /**
+   * Runs the transaction's commands and resolves with their changes. It may be called several times, but not
+   * concurrently. Only the last call counts.
+   */
   readonly program: (source: CellSource, nowMs: number) => Promise<Cells>
 }
 
 export type CommitDeps = Pick<Shared, 'service' | 'limits'>
 
-/** Each run that does not count makes all later ones on its keys stale, so without a limit the work could be quadratic. */
+/**
+ * The most runs of one member within a group. Each rejected run makes all later ones on its keys stale, so without a
+ * limit the work could be quadratic.
+ */
 const RUNS_MAX = 3
 
 export function requestOf(target: Target, endsAt: number): TransactRequest & { readonly timeoutMs: number } {
@@ -50,7 +57,10 @@ export class CommitGroup {
   readonly #deps: CommitDeps
   /** The members whose runs the decision includes. */
   readonly #included: Set<Commit>
-  /** The run of each member that was left out while it was running. */
+  /**
+   * The latest run of each member. A member that was left out may still be running, and waits for that run before it
+   * commits alone.
+   */
   readonly #unfinished = new Map<Commit, Promise<unknown>>()
   /** Resolves with whether the group has committed, and rejects if that is unknown. */
   readonly decided: Promise<boolean>
@@ -62,7 +72,10 @@ export class CommitGroup {
     this.decided = this.#decide(members, anchor)
   }
 
-  /** Ends as `commitAlone` does. Call it once for each member. */
+  /**
+   * Waits for the group's decision, and commits the member alone if the group has not committed it. It resolves and
+   * rejects like `commitAlone`. Call it once for each member.
+   */
   async outcomeOf(member: Commit): Promise<void> {
     const [decision] = await Promise.allSettled([this.decided])
     if (this.#included.has(member)) {
@@ -80,7 +93,7 @@ export class CommitGroup {
       ...request,
       // The group goes on if one of its connections closes.
       caller: undefined,
-      // It waits for locks for half of the time, and leaves the rest to members that must then commit alone.
+      // The group waits for locks for half of the time, and leaves the rest to members that must then commit alone.
       commitMs: COMMIT_MS + Math.ceil((request.timeoutMs - COMMIT_MS) / 2),
       keys: [anchor, ...members.flatMap(({ keys }) => keys)],
       program: (cells, nowMs) => this.#runAll(cells, nowMs),
@@ -119,7 +132,9 @@ export class CommitGroup {
     this.#included.delete(member)
   }
 
-  /** Resolves with null if the program throws. The error may follow from another member's write, so it does not count. */
+  /**
+   * Resolves with null if the program throws. The error may follow from another member's write, so it does not count.
+   */
   #run(member: Commit, source: CellSource, nowMs: number): Promise<Cells | null> {
     const run = member.program(source, nowMs).catch((error: unknown) => {
       reportIfBug(error)

@@ -1,13 +1,14 @@
 // Gathers the transactions on some busy keys into groups (`commit-group.ts`).
 //
-// They would wait for each other's locks anyway, and each would pay for its own. So they wait here while the lane's commits
-// run, and all that have gathered commit in the next turn. A client sends its next transaction only after its reply, so the
-// lane also waits briefly for those that it has just answered. Otherwise they would split into two halves that alternate.
+// These transactions would wait for each other's locks anyway, and each would pay for its own locks and commit. So they
+// wait here while the lane's current commits run, and all that have gathered commit in the lane's next *turn*. A client
+// sends its next transaction only after its reply, so the lane also waits briefly for the clients that it has just
+// answered. Otherwise the clients would split into two halves that alternate.
 //
-// The groups of several nodes would each get some of the keys, and give them up again. So a group also locks the lane's
-// smallest key. That is usually the same on all nodes, and the groups then take turns at this anchor.
+// The groups of several nodes could each lock some of the keys, and would have to release them again. So a group also
+// locks the lane's smallest key, its *anchor*. That is usually the same key on all nodes, so the groups queue for it.
 //
-// A lane is only advice: the locks keep transactions apart, and nobody waits here for long.
+// A lane is only an optimization: the locks isolate transactions, and no transaction waits here for long.
 
 import { type Commit, commitAlone, type CommitDeps, CommitGroup } from './commit-group.ts'
 import { tryAgain } from './failures.ts'
@@ -38,7 +39,7 @@ export class CommitLane {
     this.#deps = deps
   }
 
-  /** Ends as `commitAlone` does. */
+  /** Commits the transaction, at once or in the next turn. It resolves and rejects like `commitAlone`. */
   commit(commit: Commit): Promise<void> {
     return new Promise((resolve) => {
       const waiter = { ...commit, resolve }
@@ -92,7 +93,10 @@ export class CommitLane {
   }
 }
 
-/** Divides the waiters in their order of arrival. One that would have too little time after a failed group stays alone. */
+/**
+ * Divides the waiters into groups, in their order of arrival. A waiter stays alone if it would have too little time
+ * left to commit after a failed group.
+ */
 function groupsOf(waiters: readonly Waiter[], now: number): Waiter[][] {
   const groups: Waiter[][] = []
   let group: Waiter[] = []

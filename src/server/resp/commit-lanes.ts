@@ -1,11 +1,13 @@
 // Finds the busy keys among those that this node's Redis clients use in transactions, and gives each a lane
 // (`commit-lane.ts`). Busy keys that are used together have the same lane.
 //
-// A node sees only its own share of a key's callers, and at any instant few of those may overlap. So it counts the uses of
-// a key by its latest commits too. Where transactions meet only by chance, no key is busy, and nothing waits for long.
+// A node sees only its own share of a key's callers, and at any instant few of them may overlap. So it counts a key's
+// uses by its most recent commits as well as by those in progress. If transactions use the same key only by chance, no
+// key is busy, and nothing waits for long.
 //
-// The first commits of a burst would start alone, before their keys count as busy, and hold up all the groups behind them.
-// So a commit that meets another one outside a lane first lets the rest of this turn of the event loop arrive.
+// The first commits of a burst would start alone, before their keys count as busy, and hold up all the groups behind
+// them. So a commit without a lane that shares a key with one in progress first waits until the end of this turn of the
+// event loop, by when the rest of the burst has arrived.
 
 import { type Commit, commitAlone, type CommitDeps } from './commit-group.ts'
 import { CommitLane } from './commit-lane.ts'
@@ -15,7 +17,7 @@ interface UsedKey {
   /** Includes the principal and the bucket, because a group is authorized as one request. */
   readonly id: string
   readonly key: string
-  /** By the commits that are in progress or remembered. */
+  /** How many commits use the key, among those in progress and the last `COMMITS_REMEMBERED`. */
   uses: number
   usesInProgress: number
   /** Null unless the key is busy. */
@@ -23,7 +25,10 @@ interface UsedKey {
 }
 
 const COMMITS_REMEMBERED = 32
-/** The gap between these keeps a lane's keys from changing by chance. */
+/**
+ * A key becomes busy at `BUSY_USES_MIN` uses, and quiet again at `QUIET_USES_MAX`. The gap keeps a lane's keys from
+ * changing by chance.
+ */
 const BUSY_USES_MIN = 6
 const QUIET_USES_MAX = 2
 
@@ -39,7 +44,7 @@ export class CommitLanes {
     this.#deps = deps
   }
 
-  /** Ends as `commitAlone` does. */
+  /** Commits the transaction, alone or in a group. It resolves and rejects like `commitAlone`. */
   async commit(commit: Commit): Promise<void> {
     if (commit.keys.length >= COMMIT_GROUP_KEYS_MAX) return commitAlone(commit, this.#deps)
     const keys = commit.keys.map((key) => this.#use(commit, key))
@@ -76,8 +81,8 @@ export class CommitLanes {
   }
 
   /**
-   * Moves the busy ones of these keys to the largest of their lanes, and returns null if there are none. The groups of two
-   * lanes would keep giving up their locks for each other.
+   * Moves the busy ones of these keys to the largest of their lanes, and returns that lane, or null if no key is busy.
+   * If they stayed in two lanes, the groups of those lanes would keep giving up their locks for each other.
    */
   #assignLane(keys: readonly UsedKey[]): CommitLane | null {
     const busy = keys.filter(({ uses, lane }) => lane !== null || uses >= BUSY_USES_MIN)
@@ -100,7 +105,10 @@ export class CommitLanes {
   }
 }
 
-/** A lane keeps its anchor for as long as that is used at all, because the other nodes' lanes probably still have it. */
+/**
+ * Whether the key should leave its lane. The anchor (the lane's smallest key) stays for as long as it is used at all,
+ * because the lanes of other nodes probably still have it.
+ */
 function isQuiet({ key, uses, lane }: UsedKey): boolean {
   if (uses > QUIET_USES_MAX) return false
   if (uses === 0 || lane === null) return true

@@ -55,14 +55,17 @@ interface Slot extends Outgoing {
 export const LINGER_MS = 1000
 /** What a write that waits in a socket costs beyond its bytes. */
 const WRITE_OVERHEAD_BYTES = 512
-/** Reading and answering a run of commands costs about as much as this many operations. */
+/** For admission control, reading and answering one series of commands costs about as much as this many operations. */
 const RUN_WEIGHT = 2
 const REFUSED = errorOfRejected(OVERLOADED)
 const FOREIGN = Buffer.from(
   'HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nThis port speaks the Redis protocol. HTTP is served on the port given by --port.\n',
 )
 
-/** Those of all connections. Admission control does not see the commands that wait behind another on their key. */
+/**
+ * The number of running commands of all connections. They need a limit of their own, because admission control does not
+ * see a command that waits behind another on its key.
+ */
 let runningCommands = 0
 
 export class Connection implements Caller, QueuedReader {
@@ -81,10 +84,13 @@ export class Connection implements Caller, QueuedReader {
   readonly #queues: KeyQueues<Slot>
   readonly #slots: Slot[] = []
   readonly #costlyWork = new CostlyWork<Slot>((slot) => this.#hasRoomFor(slot))
-  /** A command that waits for a time slice or for admission control, or an exclusive one that waits for the earlier ones. */
+  /**
+   * A command that waits for a time slice or for admission control, or an exclusive one that waits for the earlier
+   * ones.
+   */
   #waiting: Action | Plain | Parsed | null = null
   #awaitsSlice = false
-  /** What the commands have cost that were accepted in this turn of the event loop (`Session.costOf`). */
+  /** The cost (`Session.costOf`) of the commands that were accepted in this turn of the event loop. */
   readonly #spent = { turn: 0, bytes: 0 }
   #running = 0
   #isExclusive = false
@@ -97,7 +103,10 @@ export class Connection implements Caller, QueuedReader {
   #reservedBytes = 0
   /** The words of the running commands. */
   #wordCount = 0
-  /** What a word counts at least, so that words reach `bufferedBytesMax` when they reach `heapBytesMax`. */
+  /**
+   * The least that one word counts towards `heldBytes`. It is scaled so that the words of all connections reach
+   * `bufferedBytesMax` when they take `heapBytesMax` of the heap.
+   */
   readonly #wordBytes: number
   /** `finishing`: only the input that has been read is still served. `closing`: no further command starts. */
   #state: 'open' | 'finishing' | 'closing' = 'open'
@@ -153,7 +162,10 @@ export class Connection implements Caller, QueuedReader {
     this.#advance()
   }
 
-  /** Sends the messages that `messagesFor` has for this client, after the replies that are due. They need a valid token. */
+  /**
+   * Sends the messages that `messagesFor` has for this client, after the replies that are due. A client without a valid
+   * token gets none.
+   */
   publish(messagesFor: (client: ClientState) => readonly (readonly Reply[])[]): void {
     if (this.#state === 'closing' || !this.#session.isAuthenticated) return
     const pushes = messagesFor(this.#session.client)
@@ -170,7 +182,7 @@ export class Connection implements Caller, QueuedReader {
     this.#waiting = null
     this.#parser.discard()
     this.#report()
-    // The work may be what has caused this call.
+    // Costly work of this connection may be the caller, so resume it only after that has returned.
     process.nextTick(() => this.#costlyWork.resume())
   }
 
@@ -208,7 +220,10 @@ export class Connection implements Caller, QueuedReader {
     this.#costlyWork.resume()
   }
 
-  /** The first reply is built even if later ones fill the window, because those cannot be sent before it. */
+  /**
+   * Whether the slot's costly reply may be built now. The first reply is built even if later ones fill the window,
+   * because they cannot be sent before it.
+   */
   #hasRoomFor(slot: Slot): boolean {
     if (this.#unsentBytes < WINDOW_BYTES || this.presence === 'gone') return true
     return slot === this.#slots[0] && this.#socket.writableLength === 0
@@ -273,7 +288,10 @@ export class Connection implements Caller, QueuedReader {
     }
   }
 
-  /** Admission control counts only operations on keys, and not the work of reading a command or answering a local one. */
+  /**
+   * Whether a command of this cost may be accepted in this turn of the event loop. Admission control cannot decide
+   * that: it counts only operations on keys, and not the work of reading a command or answering a local one.
+   */
   #hasTimeFor(cost: number): boolean {
     const spent = this.#spent
     const { turn } = slices

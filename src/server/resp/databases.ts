@@ -7,10 +7,13 @@ import type { KvService } from '../service/kv-service.ts'
 import { errorOf, errorOfRejected, tryAgain } from './failures.ts'
 import { ReplyError } from './reply.ts'
 
-/** As in Redis. A mapping can add higher numbers. */
+/** The number of databases, as in Redis. `--resp-databases` can add higher numbers. */
 const DEFAULT_DATABASES = 16
 
-/** A `cache` is an `lww` bucket with eviction. `absent`: the bucket is not configured yet. A read leaves it so. */
+/**
+ * The kind of bucket behind a database. A `cache` is an `lww` bucket with eviction. `absent` means that the bucket is
+ * not configured yet; only a write creates it.
+ */
 export type Mode = 'atomic' | 'lww' | 'cache' | 'absent'
 
 type DatabaseNode = Pick<NodeApi, 'getBucket' | 'putBucket' | 'status'>
@@ -68,7 +71,10 @@ export class Databases {
     return conflict === 'atomic' || conflict === 'lww' ? null : unusable(bucket, conflict)
   }
 
-  /** Fails with a `ReplyError`. The token is checked first, so that an error tells nothing about others' buckets. */
+  /**
+   * Authorizes a command and returns the database's mode. A write first creates the bucket if it is absent. Fails with
+   * a `ReplyError`. The token is checked first, so that an error reveals nothing about a bucket that it may not use.
+   */
   open(bucket: string, principal: Principal, permission: 'read' | 'write'): Mode | Promise<Mode> {
     const { access } = this.#service
     const refusal = access.authorize(principal, permission, { operation: 'redis-command', bucket })

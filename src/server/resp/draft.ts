@@ -1,4 +1,5 @@
-// Copies of keys, on which commands run synchronously. `key-commands/serial-batch.ts` or a transaction stores the outcome.
+// A *draft* is a copy of a key, on which commands run synchronously. `key-commands/serial-batch.ts` or a transaction
+// stores the outcome.
 
 import {
   applyStep,
@@ -16,7 +17,7 @@ import { ValueTooLarge } from './reply.ts'
 
 export class Draft {
   cell: Cell
-  /** Time stands still, as in a Redis script. */
+  /** A clock that stands still, as in a Redis script. */
   readonly node: { nowMs(): number }
   readonly limits: { readonly valueBytesMax: number }
   readonly random: () => number
@@ -61,10 +62,14 @@ const ABSENT: Cell = { revision: 0, value: null }
 
 /**
  * The copies of the keys that one command uses. A key whose state is not given counts as absent, so that one run of a
- * script reveals as many of its keys as possible. The outcome of such a run is void.
+ * script reveals as many of its keys as possible. The caller discards the outcome of a run that used such a key
+ * (`lacksKey`).
  */
 export class Drafts {
-  /** Whether a write has failed because its key may be lost. The other writes of its script or transaction are void. */
+  /**
+   * Whether a write has failed because its key may be lost. The other writes of its script or transaction are then
+   * discarded.
+   */
   hasRefusedWrite = false
   readonly node: Draft['node']
   readonly limits: Draft['limits']

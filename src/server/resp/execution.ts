@@ -38,7 +38,10 @@ export function groupSizeOf({ node }: Shared, keysMax: number = GROUP_KEYS_MAX):
   return Math.min(keysMax, Math.ceil(WINDOW_BYTES / node.largestValueBytes))
 }
 
-/** A task that uses only these keys, which are distinct, and does not submit operations to their queues. */
+/**
+ * The job for a task that uses only these keys, which must be distinct. The job holds the keys' queues while it runs,
+ * so the task must not submit operations to them.
+ */
 export function jobOnKeys(keys: readonly string[], task: Task, shared: Shared): Job {
   if (keys.length > groupSizeOf(shared)) return exclusiveJob(task)
   const run: Job['run'] = (execution, receiver) =>
@@ -72,7 +75,7 @@ export function isCostly(plan: CommandPlan, results: readonly Result[]): boolean
   return plan.isCostly === true || results.some(({ content }) => content !== null && needsDecoding(content))
 }
 
-/** The result of a program has no content type. */
+/** Whether the content is a large collection or a large result of a program. The latter has no content type. */
 function needsDecoding(content: Content): boolean {
   if (content.bytes.length < COSTLY_BYTES_MIN) return false
   return content.contentType === '' || collectionTypeNamedBy(content) !== null

@@ -18,7 +18,10 @@ export const TOO_MANY_KEYS: ReplyError = new ReplyError(
   `TOOLARGE a transaction uses at most ${TRANSACTION_KEYS_MAX} keys; nothing was written`,
 )
 
-/** `older` are the members that keep an atomic database from running transactions, and null for any other database. */
+/**
+ * The error for a command that needs transactions where there are none. `older` are the members that are too old to run
+ * them, or null if the database is not atomic.
+ */
 export function needsTransactions(what: string, older: readonly string[] | null): ReplyError {
   return new ReplyError(
     older === null
@@ -41,7 +44,7 @@ export const POSSIBLY_LOST: ReplyError = new ReplyError(
   'ERR value-lost: a key is absent, but it may have been lost, because its partition had no intact replica after damage; "quorate cluster" says which buckets to restore',
 )
 
-/** Nothing was written. */
+/** The `OOM` error: too few replicas had room for the write, and nothing was written. */
 export class OutOfSpace extends ReplyError {}
 
 export class UnknownOutcome extends ReplyError {

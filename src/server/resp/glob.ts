@@ -1,8 +1,8 @@
 // Redis's patterns for KEYS, SCAN and CONFIG GET: `*`, `?`, `[a-z]`, `[^a]` and `\`. They match bytes, not characters.
 //
-// The stars cut a pattern into parts of fixed lengths. The first and the last part have only one possible place, and each
-// other part takes the first place that fits, so no pattern takes exponential time. The search for a place can still take
-// the length of the part times that of the text, so its comparisons are counted and limited.
+// The stars cut a pattern into parts of fixed lengths. The first and the last part have only one possible place, and
+// each other part takes the first place that fits, so no pattern takes exponential time. The search for a place can
+// still take the length of the part times that of the text, so its comparisons are counted and limited.
 
 import { isUtf8 } from 'node:buffer'
 import { isAscii } from '../../core/atomic/collections.ts'
@@ -46,7 +46,9 @@ export class Glob {
     return this.filter([text], binaryOf).length > 0
   }
 
-  /** `textOf` gives a binary string, with one character for each byte. Throws if the items need too many comparisons. */
+  /**
+   * `textOf` gives a binary string, with one character for each byte. Throws if the items need too many comparisons.
+   */
   filter<Item>(items: readonly Item[], textOf: (item: Item) => string): Item[] {
     this.#stepsLeft = PATTERN_STEPS_MAX.base
     return items.filter((item) => this.#matches(textOf(item)))

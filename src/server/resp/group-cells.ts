@@ -1,8 +1,9 @@
-// The copies of a group's keys, while its members run on them (`commit-group.ts`).
+// The copies of a commit group's keys, while its transactions run on them (`commit-group.ts`).
 //
-// Whether a run counts is known only after its slice of the program queue. But a slice for each member would cost a
-// watchdog thread and a turn of the event loop, with all keys locked. So a run builds on what the one before it in the
-// slice has left, and is checked afterwards. If it has read anything but the accepted state, it must run again.
+// The group accepts or rejects a transaction's run only after the slice of the program queue has ended. But a slice for
+// each transaction would cost a watchdog thread and a turn of the event loop, with all keys locked. So a run builds on
+// the tentative changes of the earlier runs in its slice, and is checked afterwards. If it has read anything but the
+// accepted state, it is *stale* and must run again.
 
 import type { Cell, Cells } from '../../core/atomic/steps.ts'
 import type { CellSource } from './commands/command.ts'
@@ -15,7 +16,7 @@ export interface GroupRun {
 
 export class GroupCells {
   readonly #accepted: Map<string, Cell>
-  /** What the runs of the current slice have left. */
+  /** The changes of the runs in the current slice, which are not accepted yet. */
   readonly #tentative = new Map<string, Cell>()
   #isClosed = false
 

@@ -1,8 +1,8 @@
 // Joins the steps of several operations on one key into one command.
 //
-// A read of a collection is a step that returns the whole value. Between two changes, as in a transaction or a pipeline,
-// that makes the primary encode and send a version of its own for each read. So where the command has a program anyway,
-// a read with a short reply runs as a program too, and only its reply travels.
+// A read of a collection is a step that returns the whole value. If reads alternate with changes, as in a transaction
+// or a pipeline, the primary would have to encode and send another version of the collection for each read. So if the
+// command has a program anyway, a read with a short reply runs as a program too, and only its reply travels.
 
 import type { Step } from '../../core/atomic/steps.ts'
 import type { Shared } from './commands/command.ts'
@@ -10,7 +10,7 @@ import type { KeyOperation, Result } from './key-operation.ts'
 import { SHORT_REPLIES_BYTES_MAX, SHORT_REPLY_ELEMENTS_MAX } from './limits.ts'
 import { programStep } from './program-codec.ts'
 
-/** The most that a number, or what surrounds a text, takes in a program's reply. */
+/** The most bytes that a number, or the encoding around a text, takes in a program's reply. */
 const ELEMENT_BYTES_MAX = 64
 
 export interface JoinedSteps {

@@ -30,7 +30,10 @@ export type Result = Pick<StepResult, 'status' | 'existed' | 'expiresAtMs' | 'co
 /** A read of a collection whose reply has few elements. */
 export interface ShortRead {
   readonly words: Words
-  /** The text in the reply is at most this many times as long as the collection. */
+  /**
+   * Bounds the stored text in the reply, as a multiple of the collection's size. It is 0 for a reply with only numbers,
+   * 1 for a range, and n for n fields, which may all be the same large field.
+   */
   readonly texts: number
 }
 
@@ -39,7 +42,7 @@ export interface KeyOperation {
   readonly steps: readonly Step[]
   /** The command or option that an `lww` bucket without eviction cannot run, if there is one. */
   readonly atomicFeature?: string | undefined
-  /** Set if the one step may be replaced by a program (`joined-steps.ts`). */
+  /** Set if the operation is a single read that may be replaced by a program (`joined-steps.ts`). */
   readonly shortRead?: ShortRead | undefined
 }
 
@@ -122,7 +125,7 @@ export function runPlain(
   )
 }
 
-/** Whether it takes a time slice to tell if the value is a string. */
+/** Whether telling a string from a collection may mean decoding a large value, which needs a time slice. */
 export function hasCostlyType(outcome: FoundResult | NotFoundResult): boolean {
   const content = outcome.type === 'found' ? outcome.versions[0]?.content : null
   return content ? isTypeCostly(content) : false

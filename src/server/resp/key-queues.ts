@@ -32,15 +32,20 @@ interface Waiter {
   readonly target: Target
   readonly isWrite: boolean
   readonly isWatched: boolean
-  /** Set once a shared call was refused for a reason that may be another operation's. */
+  /**
+   * Set after a shared call was refused, perhaps because of another operation in it. This one is then retried alone.
+   */
   readonly runsAlone?: true
   readonly receiver: Receiver<readonly Result[]>
 }
 
-/** Is called when its key is free, and keeps the key until `#next`. */
+/** A queue entry of `inTurn`. It is called when its key is free, and holds the key until `#next` is called. */
 type Turn = () => void
 
-/** Well within the service's limits on one atomic command, whatever the largest value is. */
+/**
+ * Limits on the operations that share one call. They are well within the service's limits on one atomic command,
+ * whatever the largest value is.
+ */
 const SHARED_STEPS_MAX = 256
 const SHARED_BYTES_MAX = 256 * 1024
 const SHARED_GETS_MAX = 1
@@ -67,8 +72,8 @@ export class KeyQueues<Tag = unknown> {
   readonly #databases: Databases
   readonly #counters: RedisCounters
   /**
-   * For each key with a call in progress, the operations behind it, or null if there are none. Ordering equal keys of
-   * different databases too does no harm.
+   * For each key with a call in progress, the operations behind it, or null if there are none. Equal keys of different
+   * databases share a queue, which does no harm.
    */
   readonly #queues = new Map<string, (Waiter | Turn)[] | null>()
 
@@ -85,7 +90,10 @@ export class KeyQueues<Tag = unknown> {
     this.#isWatched = isWatched
   }
 
-  /** Adds a command to those that `flush` sends. Returns false if its key is busy or watched, or its database is not ready. */
+  /**
+   * Adds a command to those that `flush` sends. Returns false if its key is busy or watched, or its database is not
+   * ready.
+   */
   gather(target: Target, plain: Plain, tag: Tag): boolean {
     if (this.#queues.has(plain.key) || this.#isWatched(target.bucket, plain.key)) return false
     const method = plain.content ? 'put' : 'get'

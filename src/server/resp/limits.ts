@@ -19,17 +19,20 @@ export const UNAUTHENTICATED_ARGUMENTS_MAX = 10
 export const UNAUTHENTICATED_BULK_BYTES_MAX: number = 16 * KIB
 
 export const TRANSACTION_COMMANDS_MAX = 10_000
-/** How often a transaction runs its scripts to find their keys. Each run finds at least one. */
+/** The most times that a transaction runs its scripts to find their keys. Each run finds at least one key. */
 export const TRANSACTION_RUNS_MAX = 300
 /** A run that starts just before the time is up gets this long to commit, so that its outcome is known. */
 export const COMMIT_MS = 1000
-/** The transactions that commit as one (`commit-group.ts`), their keys together, and the commands of each. */
+/**
+ * Limits on a group of transactions that commit as one (`commit-group.ts`): the number of transactions, their keys
+ * together, and the commands of each.
+ */
 export const COMMIT_GROUP_MEMBERS_MAX = 64
 export const COMMIT_GROUP_KEYS_MAX = 32
 export const COMMIT_GROUP_COMMANDS_MAX = 64
 /**
- * A transaction waits for at most `turn` ms for the commit ahead of it, and `linger` ms for that commit's clients. It joins
- * a group only if it has `left` ms to go. All programs of a group together may take `runs` ms.
+ * A transaction waits for at most `turn` ms for the commit ahead of it, and `linger` ms for that commit's clients. It
+ * joins a group only if it has `left` ms to go. All programs of a group together may take `runs` ms.
  */
 export const COMMIT_GROUP_MS = { turn: 1000, linger: 50, left: 3000, runs: 250 } as const
 export const PATTERN_BYTES_MAX: number = 4 * KIB
@@ -38,7 +41,10 @@ export const PATTERN_BYTES_MAX: number = 4 * KIB
  * byte of the members or keys.
  */
 export const PATTERN_STEPS_MAX = { base: 32_000_000, perByte: 8 } as const
-/** A command on several keys of a transaction reads no further collection once those before it have this many members. */
+/**
+ * In a transaction, a command on several keys fails instead of reading another collection once the collections that it
+ * has read have this many members.
+ */
 export const READ_MEMBERS_MAX = 300_000
 /** The values or keys in one reply. */
 export const REPLY_BYTES_MAX: number = 64 * MIB
@@ -52,7 +58,10 @@ export const DRAFT_BYTES_MAX: number = 32 * MIB
 export const SAMPLE_MEMBERS_MAX = 100_000
 export const SAMPLE_BYTES_MAX: number = 16 * MIB
 
-/** The key operations of one connection that have started and whose replies are not written yet. */
+/**
+ * A connection's *window* limits its work in progress. This is the limit on key operations that have started and whose
+ * replies are not written yet.
+ */
 export const WINDOW_OPERATIONS = 256
 /**
  * A connection starts no command while its running commands and unsent replies take this much. A running read counts as
@@ -74,25 +83,35 @@ export const LOCK_WAIT_MS = { apart: 50, poll: 1, each: 100, total: 1000 } as co
 
 /** Costly work starts only for this long in each turn of the event loop (`time-slices.ts`). */
 export const SLICE_MS = 10
-/** After a slice that is this long, the next one waits for a share of its length, because a request needs several turns. */
+/**
+ * After a slice of at least `LONG_SLICE_MS`, the next slice waits for `REST_SHARE` of that slice's length. One free
+ * turn would not be enough, because a request needs several turns.
+ */
 export const LONG_SLICE_MS = 100
 export const REST_SHARE: number = 1 / 8
-/** A reply is costly if it comes from a collection or a program's result of this size, or has this many more elements. */
+/**
+ * A reply is *costly*, and is built in a time slice, if it comes from a collection or a program's result of at least
+ * `COSTLY_BYTES_MIN`, or if the command asks for more than about `COSTLY_ELEMENTS_MIN` elements.
+ */
 export const COSTLY_BYTES_MIN: number = 2 * KIB
 export const COSTLY_ELEMENTS_MIN = 64
 /** Commands that change a value of this size have a queue of their own, because it may take long to decode. */
 export const LARGE_VALUE_BYTES_MIN: number = 32 * KIB
 /**
- * A read of at most this many bytes, whose reply has at most this many elements, may run as a program
- * (`joined-steps.ts`). Such replies leave the other programs of their command at least half of the limit on all replies.
+ * A read may run as a program (`joined-steps.ts`) if its words have at most `SHORT_READ_BYTES_MAX` and its reply has at
+ * most `SHORT_REPLY_ELEMENTS_MAX` elements. The replies to these reads take at most `SHORT_REPLIES_BYTES_MAX` in one
+ * command, which leaves its other programs at least half of the limit on all replies.
  */
 export const SHORT_READ_BYTES_MAX = 512
 export const SHORT_REPLY_ELEMENTS_MAX = 128
 export const SHORT_REPLIES_BYTES_MAX: number = 4 * MIB
-/** The commands that a connection starts in one turn without a time slice. They count as for `COMMAND_BYTES_MAX`. */
+/**
+ * The size of the commands that a connection may start in one turn of the event loop without a time slice. It is
+ * measured as for `COMMAND_BYTES_MAX`.
+ */
 export const TURN_BYTES_MAX: number = 32 * KIB
 
-/** For one run of a script. It blocks the node meanwhile, so this is well below the heartbeat interval. */
+/** The time limit for one run of a script. A script blocks the node, so this is well below the heartbeat interval. */
 export const SCRIPT_MS_MAX = 250
 /** The memory of the Lua interpreter, with its garbage and the compiled scripts. */
 export const LUA_BYTES_MAX: number = 64 * MIB
@@ -126,7 +145,9 @@ export interface RespLimits {
   readonly connectionsMax: number
   /** What all connections together hold in commands and replies. Beyond it, the one that holds the most is closed. */
   readonly bufferedBytesMax: number
-  /** What the words of those commands take in the heap, with the same consequence. */
+  /**
+   * What the words of all connections' commands may take in the heap. Beyond it, the largest connection is closed too.
+   */
   readonly heapBytesMax: number
   /** How long a connection may make no progress while it has unsent replies, half a command, or no valid token. */
   readonly stalledMs: number

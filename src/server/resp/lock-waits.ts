@@ -11,7 +11,7 @@ import { type Job, runOperations } from './execution.ts'
 import type { Result } from './key-operation.ts'
 import { LOCK_WAIT_MS } from './limits.ts'
 
-/** Identical attempts in close succession. */
+/** A series of identical `SET NX` commands in close succession, all of which found the lock taken. */
 interface Streak {
   readonly key: string
   readonly token: Buffer
@@ -19,14 +19,14 @@ interface Streak {
   readonly leftMs: number
 }
 
-/** A lock's token is short. */
+/** A `SET NX` with a longer value is not treated as a lock, because a lock's token is short. */
 const TOKEN_BYTES_MAX = 256
 
 export class LockWaits {
   readonly #isAlone: () => boolean
   #streak: Streak | null = null
 
-  /** `isAlone`: the connection is open and has only one command. */
+  /** `isAlone` returns whether the connection is open and has no command besides the one that waits. */
   constructor(isAlone: () => boolean) {
     this.#isAlone = isAlone
   }

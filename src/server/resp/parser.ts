@@ -26,10 +26,16 @@ export type Words = readonly [Buffer, ...Buffer[]]
 
 export type Parsed =
   | { readonly type: 'command'; readonly words: Words; readonly bytes: number }
-  /** `outline` has the first `OUTLINE_WORDS` words. Those that are too long for a key are empty. */
+  /**
+   * A command that was skipped for its size. `outline` has its first `OUTLINE_WORDS` words, and any word that is too
+   * long for a key is empty there.
+   */
   | { readonly type: 'too-large'; readonly detail: string; readonly outline: Words }
 
-/** Gets a whole command as the start and end of each word in a chunk. Returns null to have it parsed as usual. */
+/**
+ * A fast path that recognizes a command without copying its words. It gets the start and end of each word in a chunk,
+ * and returns null to have the command parsed as usual.
+ */
 export type Shortcut<Short> = (chunk: Buffer, bounds: Int32Array, count: number, valueBytesMax: number) => Short | null
 
 const LF = 10
@@ -213,7 +219,7 @@ export class Parser {
     if (this.#bulkLeft === 0) this.#addWord(this.#partial.take())
   }
 
-  /** Without its line break. */
+  /** Returns the next line without its line break, or null if the line is not complete yet. */
   #readLine(): Buffer | null {
     if (this.#isFirstLine && this.#partial.length === 0 && this.#chunk[this.#at] === TLS_HANDSHAKE)
       throw new ForeignProtocol('TLS')
@@ -256,7 +262,7 @@ export class Parser {
   }
 }
 
-/** A word is a copy, so that it does not keep the whole chunk alive. A loop copies a few bytes faster than a call. */
+/** Copies a word, so that it does not keep the whole chunk alive. For a few bytes, a loop is faster than `copy`. */
 export function copyOf(chunk: Buffer, from: number, to: number): Buffer {
   const word = Buffer.allocUnsafe(to - from)
   if (word.length > 64) chunk.copy(word, 0, from, to)

@@ -9,11 +9,11 @@ import { COSTLY_ELEMENTS_MIN, REPLY_BYTES_MAX, UNFINISHED_BYTES_MAX } from './li
 import { attempt, encodeReply, type Reply, ReplyError, weightOf } from './reply.ts'
 import { slices } from './time-slices.ts'
 
-/** Up to this weight, the parts stay values. */
+/** Up to this weight (`weightOf`), a reply keeps its parts as JavaScript values and does not encode them. */
 const SMALL_BYTES_MAX = 16 * 1024
-/** Up to this weight, other replies do not keep a reply from growing. */
+/** Up to this weight, a reply may grow even if all unfinished replies together exceed `UNFINISHED_BYTES_MAX`. */
 const MODEST_BYTES_MAX = 1024 * 1024
-/** A shorter error stays a value, so that it is still counted as a failure or a refusal. */
+/** An error of up to this length is not encoded, so that it is still counted as a failure or a refusal. */
 const ERROR_CHARS_MAX = 512
 
 export const TOO_MANY_REPLIES: string = `the large replies in progress on this node have reached ${UNFINISHED_BYTES_MAX} bytes; ask for less, or retry later`
@@ -27,7 +27,7 @@ export interface PendingReply {
   build(): Reply
 }
 
-/** The sum over all connections. */
+/** The memory that the unfinished replies of all connections hold. */
 let unfinishedBytes = 0
 
 export class PartialReply {
@@ -41,7 +41,10 @@ export class PartialReply {
     this.#execution = execution
   }
 
-  /** Whether the reply must not grow, because of the other replies or a closed connection. It stays true. */
+  /**
+   * Whether the reply must not grow, because all unfinished replies together are too large or the connection is closed.
+   * Once true, it stays true.
+   */
   get isStopped(): boolean {
     const isCrowded = this.#weight + this.#otherBytes > MODEST_BYTES_MAX && unfinishedBytes > UNFINISHED_BYTES_MAX
     return (this.#isStopped ||= isCrowded || this.#execution.target.caller.presence === 'gone')
@@ -60,7 +63,7 @@ export class PartialReply {
     return { encoded: [encodeReply(part, this.#execution.protocol)] }
   }
 
-  /** Replaces the size of the other memory. */
+  /** Sets how much memory the command holds besides the parts of its reply. */
   holdOther(bytes: number): void {
     this.#count(this.#weight, bytes)
   }

@@ -24,7 +24,10 @@ export interface Plain extends Item {
   readonly bytes: number
 }
 
-/** `bounds` has the start and the end of each of the `count` words. */
+/**
+ * Returns null unless the command is a plain GET or SET. `bounds` has the start and the end of each of its `count`
+ * words.
+ */
 export function plainOf(chunk: Buffer, bounds: Int32Array, count: number, valueBytesMax: number): Plain | null {
   let valueAt = 2
   let ttlMs: number | null = null
@@ -49,7 +52,9 @@ export function plainOf(chunk: Buffer, bounds: Int32Array, count: number, valueB
   return { type: 'plain', key, content, ttlMs, bytes: bytes + length }
 }
 
-/** For a command that has to wait for its key or its database. */
+/**
+ * The ordinary plan of a plain command that cannot be sent at once, as when it has to wait for its key or its database.
+ */
 export function planOf({ key, content, ttlMs }: Plain): CommandPlan {
   const step: Step = content ? { ...GET, op: 'put', content, ttlMs } : GET_STRING
   return {

@@ -17,11 +17,11 @@ export interface Program {
   /** Whether a script may go on to other keys. If it lacks any, its reply is `{ wanted }`, and it changes nothing. */
   readonly mayAddKeys: boolean
   /**
-   * From 0 to 1. A script that runs again with more keys must draw the same random numbers, or it would choose other keys,
-   * and a branch that uses a new key would be taken too rarely.
+   * The seed of the script's random numbers, from 0 to 1. A script that runs again with more keys must draw the same
+   * numbers. Otherwise it would choose other keys, and a branch that uses a new key would be taken too rarely.
    */
   readonly seed?: number | undefined
-  /** See `NodeApi.damagedAtMs`. Only the answer for `key` travels. */
+  /** See `NodeApi.damagedAtMs`. An encoded program carries only the time for `key`. */
   readonly damagedAtMs?: ((key: string) => number) | undefined
 }
 
@@ -64,7 +64,7 @@ export function decodeProgram(bytes: Uint8Array): Program {
   }
 }
 
-/** Releases up to 0.7.0 send and read only `error`. */
+/** An error reply as it is sent between members. Releases up to 0.7.0 send and read only `error`. */
 interface PackedError {
   readonly error: unknown
   readonly isOrdinary?: unknown

@@ -1,14 +1,16 @@
-// Runs the steps of programs one at a time, in one slice of each turn of the event loop, so that the node keeps serving.
+// Runs the steps of programs one at a time, in one slice of each turn of the event loop, so that the node keeps
+// serving.
 //
-// In the order of arrival, one long transaction or a burst of endless scripts would keep all other programs waiting until
-// they time out. So an owner whose tasks outlast a slice goes to the back, and so do all that use a script which has
-// just been slow.
+// If tasks ran strictly in the order of arrival, one long transaction or a burst of endless scripts would keep all
+// other programs waiting until they time out. So an `Owner` whose tasks outlast a slice goes to the back of the queue,
+// and so does every owner that uses a script which has just been slow.
 //
 // A hook in Lua cannot interrupt a library function such as a pattern match, and `pcall` would catch its error. So V8's
 // watchdog ends a slice with scripts that takes too long, wherever it is. The interpreter is then in an unknown state,
 // and is replaced.
 //
-// Invariants: an owner's tasks run in order. A slice changes nothing here but its counters, because it can end anywhere.
+// Invariants: an owner's tasks run in order. A slice changes nothing here but its counters, because it can end
+// anywhere.
 
 import { hash } from 'node:crypto'
 import { setImmediate, setTimeout } from 'node:timers/promises'
@@ -21,7 +23,7 @@ import { restAfter } from './time-slices.ts'
 const RETRIES_MAX = 2
 const TOO_SLOW = new ReplyError(`ERR the script was stopped after ${SCRIPT_MS_MAX} ms; nothing was written`)
 
-/** A transaction, or a batch of commands on one key. */
+/** What a task belongs to: a transaction, or a batch of commands on one key. */
 export interface Owner {
   /** The source or SHA-1 of its first script, or null if it has none. */
   script: Buffer | null
@@ -29,7 +31,10 @@ export interface Owner {
   scriptHash?: string
 }
 
-/** A step that was stopped is called once more, with the reply to give instead of running its program. */
+/**
+ * Runs one step of a task. A step that was stopped is called once more, with `stop` as the reply to give instead of
+ * running its program.
+ */
 export type Work = (step: number, stop: ReplyError | null) => void
 
 /** What a queue of scripts needs to know about Lua. */
@@ -51,12 +56,12 @@ interface Task {
 export class ProgramQueue {
   readonly #lua: Interpreting | null
   #tasks: Task[] = []
-  /** By hash. It is emptied together with the queue. */
+  /** The hashes of the scripts that have been slow. The set is emptied whenever the queue is empty. */
   readonly #slowScripts = new Set<string>()
   #restsUntil = -Infinity
   #watchdog: { readonly script: Script; readonly context: Context } | null = null
 
-  /** A watchdog costs a thread, so a queue without `lua` has none, and must get no scripts. */
+  /** A queue without `lua` must get no scripts: it runs without a watchdog, because that costs a thread. */
   constructor(lua: Interpreting | null) {
     this.#lua = lua
   }

@@ -1,6 +1,6 @@
-// Runs programs (`program-codec.ts`) on copies of keys: for the keys of which this node is a primary replica, and for the
-// transactions of its own clients. Scripts, transactions and commands on large values have queues of their own, so that
-// commands on a small key do not wait behind them.
+// Runs programs (`program-codec.ts`) on copies of keys: for the keys of which this node is a primary replica, and for
+// the transactions of its own clients. Scripts, transactions and commands on large values have queues of their own, so
+// that commands on a small key do not wait behind them.
 
 import type { Interpreter, Programs } from '../../extensions/key-commands/serial-batch.ts'
 import type { Cell, Cells } from '../../core/atomic/steps.ts'
@@ -24,7 +24,7 @@ const NO_LUA = new ReplyError('ERR a node could not load Lua; check its installa
 const TOO_LARGE = new ReplyError('ERR the reply is too large; nothing was written')
 
 interface BatchOwner extends Owner {
-  /** What the batch's last program has left, until the slice ends. */
+  /** The key's state after the batch's last program. It is kept only until the slice ends. */
   cell: Cell | null
 }
 
@@ -50,7 +50,7 @@ export class RedisPrograms implements Programs {
   /** By batch. */
   readonly #owners = new WeakMap<object, BatchOwner>()
   #runner: ScriptRunner | null = null
-  /** Those of the script that is running or was just stopped. */
+  /** The drafts of the program that is running, or that the watchdog has just stopped. */
   #drafts: Drafts | null = null
 
   constructor(
@@ -118,8 +118,8 @@ export class RedisPrograms implements Programs {
   }
 
   /**
-   * Fetches the programs' scripts and loads Lua, so that no key is locked meanwhile. No program starts after `endsAt`, which
-   * is on the clock of `performance.now`.
+   * Returns a function that runs the programs in order. It first fetches their scripts and loads Lua, so that this does
+   * not happen while keys are locked. No program starts after `endsAt`, which is on the clock of `performance.now`.
    */
   async sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence> {
     const owner: Owner = { script: null }
@@ -186,7 +186,10 @@ export class RedisPrograms implements Programs {
     }
   }
 
-  /** The TIME of one run, which stands still from its first use. The runs of a commit share only the time for expiry. */
+  /**
+   * Returns the clock behind TIME for one run of a program. It is read at the first use and then stands still. Each run
+   * in a commit has its own TIME; they share only `nowMs`, which decides expiry.
+   */
   #newTime(): () => number {
     let micros: number | undefined
     return () => (micros ??= this.#nextMicros())

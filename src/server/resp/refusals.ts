@@ -8,16 +8,21 @@ import { COMMANDS, UNSUPPORTED } from './commands/table.ts'
 import { isFailure } from './failures.ts'
 import { isArray, OrdinaryError, type Reply, ReplyError, UnclassifiedError, UnsupportedPart } from './reply.ts'
 
-/** Names beyond those of Redis 7.0's commands. Further ones count as `other`. */
+/**
+ * The most names that are counted separately although they are no command of Redis 7.0. Further names count as `other`.
+ */
 export const OTHER_NAMES_MAX = 20
 const NAME = /^[a-z][\w.|-]{0,31}$/
 const REASON_CHARS_MAX = 200
 const LOG_INTERVAL_MS = 60_000
 
-/** The codes of errors that follow from the data or the token, or with which a client library finds its way. */
+/**
+ * The error codes that are not refusals. They follow from the data or the token, or are a normal step for a client
+ * library, as NOSCRIPT is.
+ */
 const ORDINARY_CODE = /^(?:WRONGTYPE|NOSCRIPT|NOAUTH|WRONGPASS|NOPERM)/
 
-/** The texts of releases up to 0.7.0, whose errors have no class. */
+/** Patterns that classify the errors of releases up to 0.7.0, which send only the text. */
 const OLDER = {
   ordinary: /^ERR (?:no such key|(?:hash )?value is not an? |increment|resulting score)/,
   refusedScript:
@@ -76,7 +81,10 @@ function classified(name: string, reply: Reply): Reply {
   return isChosen || OLDER.ordinary.test(message) ? new OrdinaryError(message) : reply
 }
 
-/** Leaves out the quoted words, which may be keys, values or passwords, but not the library or function that a script misses. */
+/**
+ * The error's text for the log and the status. Quoted words are left out, because they may be keys, values or
+ * passwords. The name of a library or function that a script could not find is kept.
+ */
 function reasonOf(message: string): string {
   const missing = /(?:Script attempted to access nonexistent global variable|attempt to call field) '\w+'/.exec(
     message,

@@ -31,7 +31,10 @@ export function writeReplies(socket: Writable, replies: readonly Outgoing[], onW
   socket.uncork()
 }
 
-/** A view of a much larger buffer is copied, or a client that does not read would hold more than it is charged for. */
+/**
+ * Whether a reply is written without being copied. A view of a much larger buffer is always copied. Otherwise a client
+ * that does not read would keep more memory alive than its connection is charged for.
+ */
 function isWrittenInPlace({ reply }: Outgoing): boolean {
   const bytes = reply as Uint8Array
   return bytes.length >= TAIL_BYTES_MIN && bytes.buffer.byteLength <= bytes.length + bytes.length / 8

@@ -5,7 +5,10 @@ export type Protocol = 2 | 3
 /** An error reply. Its text starts with a code such as `ERR`. Commands throw it, and an array can contain it. */
 export class ReplyError extends Error {}
 
-/** An error that follows from the data, or that a script has chosen. It does not count as a refused command. */
+/**
+ * An error that the stored data causes, such as INCR on text, or that a script has chosen. It does not count as a
+ * refused command (`refusals.ts`).
+ */
 export class OrdinaryError extends ReplyError {}
 
 /** Refuses a part of a command: a subcommand such as `client|tracking`, or a command that a script has called. */
@@ -47,7 +50,7 @@ export type Reply =
   | typeof NULL_ARRAY
   /** A reply that has been encoded already, in its connection's protocol, so that it takes no space in the heap. */
   | { readonly encoded: readonly Uint8Array[] }
-  /** Never sent: the keys that a script needs (`commands/scripts.ts`). */
+  /** The keys that a script needs and was not given (`commands/scripts.ts`). It is never sent to a client. */
   | { readonly wanted: readonly string[] }
 
 /** What EXEC answers if a watched key has changed. */
@@ -55,7 +58,10 @@ export const NULL_ARRAY: unique symbol = Symbol('null array')
 export const OK: Reply = { status: 'OK' }
 
 const ELEMENT_BYTES = 16
-/** The encoder turns its text into bytes at this length, and joins this many pieces, so that it needs little heap. */
+/**
+ * To need little heap, the encoder converts its text to bytes at `TEXT_CHARS_MAX`, and concatenates the pieces at
+ * `PIECES_MAX`.
+ */
 const TEXT_CHARS_MAX = 16 * 1024
 const PIECES_MAX = 1024
 const ENCODED_OK = Buffer.from('+OK\r\n')
@@ -156,14 +162,14 @@ export function asResp2(reply: Extract<Reply, object>): string | readonly Reply[
   return 'map' in reply ? flatten(reply.map) : null
 }
 
-/** `Array.prototype.flat` takes ten times as long. */
+/** Flattens with a loop, because `Array.prototype.flat` takes ten times as long. */
 function flatten(pairs: readonly (readonly [Reply, Reply])[]): Reply[] {
   const flat: Reply[] = []
   for (const pair of pairs) flat.push(pair[0], pair[1])
   return flat
 }
 
-/** An estimate of the memory that a reply takes. */
+/** A reply's *weight*: an estimate of the memory that it takes, in bytes. */
 export function weightOf(reply: Reply): number {
   if (typeof reply === 'string' || reply instanceof Uint8Array) return ELEMENT_BYTES + reply.length
   if (typeof reply !== 'object' || reply === null) return ELEMENT_BYTES

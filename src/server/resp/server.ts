@@ -38,7 +38,7 @@ export interface RespServerOptions {
   /** Entries of the form `number=bucket`. */
   readonly databases: readonly string[]
   readonly isMultiLoose: boolean
-  /** Whether the buckets that it creates are caches, and not atomic. */
+  /** Whether the first write to a database creates a cache instead of an atomic bucket. */
   readonly createsCaches: boolean
   readonly programs: RedisPrograms
   readonly counters: RedisCounters

@@ -21,7 +21,10 @@ import { asReply, OK, type Reply, ReplyError, ValueTooLarge } from './reply.ts'
 import { Transaction } from './transaction.ts'
 import { Watch } from './watch.ts'
 
-/** `isLast`: the connection closes after the reply. `bytes` and `wordCount` give the size of the job's commands. */
+/**
+ * What the connection does for a command: it sends a reply at once, or runs a job. With `isLast`, it closes after the
+ * reply. `bytes` and `wordCount` give the size of the job's commands.
+ */
 export type Action =
   | { readonly reply: Reply; readonly isLast?: true }
   | { readonly job: Job; readonly bytes: number; readonly wordCount: number }
@@ -42,7 +45,7 @@ export class Session {
     this.#shared = shared
   }
 
-  /** False again once the token is revoked. */
+  /** Whether the client has a valid token, or needs none. It turns false again if the token is revoked. */
   get isAuthenticated(): boolean {
     return this.#shared.service.access.allows(this.client.target.principal, 'authenticated')
   }
@@ -64,7 +67,7 @@ export class Session {
     return this.#watch?.bucket === bucket && this.#watch.revisions.has(key)
   }
 
-  /** The work of `accept`, as a number of bytes. */
+  /** Estimates the work of `accept` for this command, in bytes. It counts towards `TURN_BYTES_MAX`. */
   costOf(parsed: Parsed, name: string): number {
     if (parsed.type === 'too-large') return 0
     if (this.#transaction === null) return REPORTS.has(name) ? Infinity : parsed.bytes
@@ -179,7 +182,7 @@ export function nameOf(parsed: Parsed): string {
   return wordOf(parsed.type === 'command' ? parsed.words[0] : parsed.outline[0])
 }
 
-/** EXEC ends the watch anyway. */
+/** UNWATCH inside a transaction. It does nothing, because EXEC ends the watch anyway. */
 const UNWATCH: LocalCommand = { kind: 'local', arity: 1, run: () => OK }
 
 function newClient(id: number, caller: Caller, link: ClientState['link'], { databases }: Shared): ClientState {

@@ -1,5 +1,5 @@
-// Runs commands on several keys of an atomic database as one transaction: the service locks the keys, this node runs the
-// commands on copies of them, and the service commits the changes.
+// Runs commands on several keys of an atomic database as one transaction: the service locks the keys, this node runs
+// the commands on copies of them, and the service commits the changes.
 //
 // A script may use keys that it has not declared. A run that reaches such a key commits nothing, and the commands run
 // again with the keys that they have used.
@@ -25,16 +25,16 @@ export interface Work {
   readonly isWrite: boolean
   /** The revision that each watched key must still have. */
   readonly watched?: ReadonlyMap<string, number> | undefined
-  /** That of a single command's earlier runs (`Program`). */
+  /** For a single command: the random seed that its earlier runs have used (`Program.seed`). */
   readonly seed?: number
 }
 
 /**
- * A key's name may follow from the time. So while runs lack a key without revealing more keys, one in this many repeats
- * the time of the run before it.
+ * A script may derive a key's name from the time, and then asks for another key in every run. So among consecutive
+ * misses (`Runner.misses`), one run in this many gets the same time as the run before it.
  */
 const MISSES_PER_REPEATED_TIME = 3
-/** For each node of this process. */
+/** For each node of this process: the end of the last turn that was taken on each key (`takeTurn`). */
 const turns = new WeakMap<Shared, Map<string, Promise<void>>>()
 const commitLanes = new WeakMap<Shared, CommitLanes>()
 const NO_CELLS: Cells = new Map()
@@ -57,8 +57,9 @@ export function hasTransactions(bucket: string, shared: Shared): boolean {
 }
 
 /**
- * Resolves with the commands' replies, or with null if a watched key has changed. The caller keeps the connection's other
- * commands away from the keys. `usedEarlier` are the keys that an earlier run has used.
+ * Runs the commands as one transaction. Resolves with their replies, or with null if a watched key has changed. The
+ * caller must keep the connection's other commands away from the keys. `usedEarlier` are the keys that an earlier run
+ * has used.
  */
 export async function runTransaction(
   work: Work,
@@ -83,7 +84,10 @@ export async function runTransaction(
   let endTurn: (() => void) | undefined
   using _turn = { [Symbol.dispose]: () => endTurn?.() }
   let used = usedEarlier
-  /** Whether the keys are read without locks. Such a run counts only if it finds a database without a bucket empty. */
+  /**
+   * Whether the run reads its keys without locks, to find out which keys the commands use. Its replies count only if
+   * the database has no bucket yet and all the keys are absent.
+   */
   let explores = mode === 'absent'
   for (let runs = 1; runs <= TRANSACTION_RUNS_MAX; runs++) {
     if (isWrite && used.length > 0) endTurn ??= await takeTurn(`${target.bucket}/${used[0]}`, shared)
@@ -181,7 +185,10 @@ function finalErrorOf({ type }: Run, explores: boolean): ReplyError | null {
   return null
 }
 
-/** Only the first missing key is certainly needed, since the run was void from there on. */
+/**
+ * Whether the commands certainly need more keys than a transaction may use. Only the keys up to the first missing one
+ * count, because the run went on as if that key were absent, and may have taken a wrong branch.
+ */
 function needsTooManyKeys(ran: Run, watched: ReadonlyMap<string, number>, cells: Cells): boolean {
   const needed = [...new Set([...watched.keys(), ...ran.keys])]
   const firstMissingAt = needed.findIndex((key) => !cells.has(key))
@@ -199,8 +206,9 @@ export async function runAlone(
 }
 
 /**
- * If a key's name follows from a counter, each commit voids the runs of all scripts that compete for it. So those that
- * start with the same key take turns on each node. Resolves with the function that ends the turn.
+ * Waits for the earlier transactions of this node that start with the same key, and resolves with the function that
+ * ends the turn. If scripts derive a key's name from a counter, each commit changes that name and forces all competing
+ * scripts to run again. Taking turns avoids this.
  */
 async function takeTurn(name: string, shared: Shared): Promise<() => void> {
   const lastTurns = turns.get(shared) ?? new Map<string, Promise<void>>()
@@ -237,7 +245,9 @@ function cellIn(result: GetResult): Cell {
   return cellOf(version ?? { content: null, expiresAtMs: null })
 }
 
-/** Adds the keys that are not in `known`, each as of its own instant. */
+/**
+ * Returns `known` together with the missing keys. Each key is read separately, so they are not a consistent snapshot.
+ */
 async function read(keys: readonly string[], known: Cells, execution: Execution): Promise<Cells> {
   const { shared, target } = execution
   const readOne = async (key: string): Promise<Cell> => {

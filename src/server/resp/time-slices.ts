@@ -2,8 +2,9 @@
 //
 // Admission control counts operations, and takes them to be about equally cheap. But the reply to one read of a large
 // collection can take a tenth of a second, and the reads of a pipeline or of many connections end in the same turn. A
-// limit on each command therefore does not limit the turn. So costly work starts only during one slice of each turn, and
-// the rest waits in a queue. Other commands, heartbeats and peers' requests never enter that queue.
+// limit on each command therefore does not limit the turn. So costly work starts only during a *slice*, a period of
+// `SLICE_MS` in each turn, and the remaining work waits in a queue. Other commands, heartbeats and peers' requests
+// never enter that queue.
 //
 // Two kinds of work have slices of their own. A watchdog may end a slice of `program-queue.ts` at any point, which the
 // work here would not survive. `http/requests/decoder.ts` counts only the time spent on decoding, and takes small
@@ -19,13 +20,13 @@ class TimeSlices {
   #isScheduled = false
   #isRunningQueue = false
 
-  /** A number that changes with each turn of the event loop. A rest counts as one turn. */
+  /** A number that changes with each turn of the event loop. The whole pause after a long slice counts as one turn. */
   get turn(): number {
     this.#schedule(0)
     return this.#turn
   }
 
-  /** Whether costly work may start now. The first question in a turn begins the slice. */
+  /** Whether costly work may start now. The first call in a turn begins the slice. */
   hasTime(): boolean {
     if (this.#queue.length > 0 && !this.#isRunningQueue) return false
     this.#schedule(0)

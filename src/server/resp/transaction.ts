@@ -1,5 +1,6 @@
 // The commands between MULTI and EXEC. If they use one key of an atomic bucket or a cache, they run as one atomic
-// command. On several keys they run as a plain batch where that is allowed, and otherwise as a transaction of the service.
+// command. On several keys they run as a plain batch where that is allowed, and otherwise as a transaction of the
+// service.
 //
 // Clients send the whole transaction without waiting, and some hang unless each command is queued and EXEC answers with
 // an array. So a refusal appears only in that array, as the reply to every command.
@@ -54,7 +55,7 @@ const HAS_SCAN = new ReplyError(`ERR MULTI cannot be atomic with a scan, a flush
 const UNWATCHED_KEY = new ReplyError('ERR a transaction can use only the one key that it watches')
 /** A command has at most two steps for each key. */
 const ATOMIC_KEYS_MAX = STEPS_MAX / 2
-/** With more commands, the refusal is a single error. */
+/** The most commands for which a refused EXEC repeats the error. A longer transaction gets a single error. */
 const REFUSALS_MAX = 10 * TRANSACTION_COMMANDS_MAX
 
 type Queueable = Exclude<Command, ControlCommand>
@@ -155,7 +156,10 @@ export class Transaction {
     return { type: 'refused', refusal: obstacle.refusal }
   }
 
-  /** Only a copy of the key can tell, command by command, whether it is lost. */
+  /**
+   * Whether damage may have destroyed the transaction's key. The commands must then run on a copy of the key, because
+   * only that tells for each command whether it needs a lost value.
+   */
   #mayUseLostKey(): boolean {
     const [key] = this.#queued.values().flatMap(({ command, words }) => keysUsedBy(command, words))
     return key ? this.#shared.node.damagedAtMs(this.#client.target.bucket, nameOfKey(key)) > 0 : false
@@ -179,7 +183,7 @@ export class Transaction {
     const declared = new Set<string>()
     const commands: Words[] = []
     let isWrite = watch !== null
-    // Null stands for a command that runs in the transaction.
+    // A null plan marks a command that goes into `commands`, and gets its reply from `runTransaction`.
     const plans = this.#queued.map(({ command, words }) => {
       if (command.kind === 'local') return this.#localPlanOf(command, words)
       try {
@@ -280,7 +284,7 @@ export class Transaction {
     )
   }
 
-  /** As in Redis, a command with bad arguments fails alone. */
+  /** Returns the plan or task of one queued command. As in Redis, a command with bad arguments fails alone. */
   #partOf(command: Queueable, words: Words, path: 'one-key' | 'plain-batch'): Part {
     if (command.kind === 'scan') return (execution) => command.run(words, execution)
     const { bucket } = this.#client.target
@@ -303,7 +307,10 @@ export class Transaction {
     }
   }
 
-  /** A report runs when its reply is built. Any other command runs now, because it may change the connection's state. */
+  /**
+   * Plans a command that this node answers itself. A report such as INFO runs when its reply is built. Any other
+   * command runs now, because it may change the connection's state.
+   */
   #localPlanOf(command: LocalCommand, words: Words): CommandPlan {
     if (!REPORTS.has(wordOf(words[0]))) return planWith(attempt(() => command.run(words, this.#client, this.#shared)))
     const client = { ...this.#client }
@@ -311,7 +318,7 @@ export class Transaction {
   }
 }
 
-/** Null stands for keys that are not known in advance. */
+/** The keys that a command uses. Null stands for keys that are not known in advance. */
 function keysUsedBy(command: Queueable, words: Words): readonly (Buffer | null)[] {
   if (command.kind === 'key') return keysOf(command, words)
   if (command.kind === 'local') return []
@@ -347,8 +354,9 @@ function isRefusal(error: unknown): error is ReplyError {
 type Part = CommandPlan | Task
 
 /**
- * Each command has its own outcome. Neighbors with few keys run together, and the key queues keep their order. Once the
- * reply is too large, no script or scan starts, because its reply could not be dropped afterwards.
+ * Runs the commands as a plain batch, which is not atomic: each command has its own outcome. Consecutive commands with
+ * few keys run concurrently, and the key queues keep their order on each key. Once the reply is too large, no script or
+ * scan starts, because its reply could not be dropped afterwards.
  */
 async function runBatch(parts: readonly Part[], execution: Execution): Promise<Reply> {
   using partial = new PartialReply(execution)

@@ -27,9 +27,12 @@ export class Watch {
   readonly revisions = new Map<string, number>()
   /** The heap that `revisions` takes, in words of `WORD_HEAP_BYTES`. */
   heldWords = 0
-  /** Clients may ignore an error from WATCH, so EXEC repeats it. */
+  /** The first refusal of a WATCH command, or null. Clients may ignore that error, so EXEC repeats it. */
   refusal: ReplyError | null = null
-  /** The WATCH commands that have not succeeded. An overloaded node may refuse one without running its task. */
+  /**
+   * The number of WATCH commands that have not succeeded. An overloaded node may refuse a command without running its
+   * task.
+   */
   #unfinished = 0
 
   /** Whether a revision could not be read. EXEC then fails as if the key had changed. */
@@ -79,7 +82,8 @@ async function revisionOf(key: string, { shared: { databases, service }, target 
     return outcome.results[0] as StepResult
   }
   let result = await stat()
-  // An absent key has a revision only while it has a register. An idempotency key keeps one for five minutes.
+  // An absent key has a revision only while it has a register. So read it again with an idempotency key, which makes
+  // the replicas keep a register for five minutes.
   if (!result.existed && mode === 'atomic') result = await stat(`watch ${performance.timeOrigin} ${++pins}`)
   return result.revision
 }

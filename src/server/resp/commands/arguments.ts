@@ -86,7 +86,7 @@ export function isTimeUnit(word: string): word is TimeUnit {
 export interface Expiry {
   /** The fields of a step. */
   readonly fields: { readonly ttlMs: number | null; readonly expiresAtMs: number | null }
-  /** If so, the command deletes the key. */
+  /** Whether the expiry has already passed, in which case the command deletes the key. */
   readonly isPast: boolean
 }
 

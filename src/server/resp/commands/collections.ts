@@ -1,5 +1,9 @@
-// What the commands on hashes, sets and sorted sets share. Each collection is one value (`core/atomic/collections.ts`),
-// so a commit rewrites all of it. Members are binary strings, as they are there.
+// The building blocks of the commands on hashes, sets and sorted sets. Each collection is stored as one value
+// (`core/atomic/collections.ts`), so a commit rewrites all of it.
+//
+// A read (`readPlanOf`) usually fetches that value, and builds its reply on this node. A write (`Editor`) runs at a
+// primary replica or in a transaction, on a copy of the key. Members, fields and their values are *texts*: binary
+// strings, with one character for each byte.
 
 import { decodeCollection, encodeLater, isAscii } from '../../../core/atomic/collections.ts'
 import { type Changes, Collection, type CollectionType } from '../../../core/atomic/decoded-collection.ts'
@@ -17,7 +21,7 @@ import type { CommandPlan, KeyCommand } from './command.ts'
 import { changing, DELETE, onKey, reading } from './plans.ts'
 import { scanOptionsOf } from './scans.ts'
 
-/** The words after the key. */
+/** The arguments after the key, as texts. */
 export function textsOf(words: Words): string[] {
   return words.slice(2).map((word) => word.toString('latin1'))
 }
@@ -26,7 +30,7 @@ export function bytesOf(text: string): Buffer {
   return Buffer.from(text, 'latin1')
 }
 
-/** Null for what is missing. */
+/** The bulk string reply for a text, or the null reply if the text is undefined. */
 export function bulkOf(text: string | undefined): Reply {
   return text === undefined ? null : isAscii(text) ? text : bytesOf(text)
 }
@@ -35,6 +39,7 @@ export function namesOf(members: readonly Member<unknown>[]): string[] {
   return members.map(({ name }) => name)
 }
 
+/** Decodes the value that a step has read. An absent key is an empty collection, and another type throws WRONGTYPE. */
 export function collectionIn<Value>(type: CollectionType<Value>, { content }: Result): Collection<Value> {
   const collection = content ? decodeCollection(type, content) : Collection.empty(type)
   if (collection === null) throw WRONG_TYPE
@@ -58,13 +63,20 @@ export function contentWith<Value>(
 }
 
 function tooLarge(name: CollectionType<unknown>['name'], bytesMax: number, bytes: number): ValueTooLarge {
-  // Clients may rely on the released code for hashes. phpredis turns that code into `false`, so the others get their own.
+  // Hashes keep the code `ERR`, which released versions send and clients may rely on. But phpredis turns an `ERR` reply
+  // into `false`, so sets and sorted sets use `TOOLARGE`.
   return new ValueTooLarge(
     `${name === 'hash' ? 'ERR' : 'TOOLARGE'} a value has at most ${bytesMax} bytes, and this one would have ${bytes} or more`,
   )
 }
 
-/** `texts` is as in `ShortRead`, or null if the reply may have many elements. */
+/**
+ * Plans a read of a collection: it fetches the value, and `reply` builds the reply from it.
+ *
+ * A read with short arguments and a short reply may instead run at the primary replica (`joined-steps.ts`), which then
+ * returns the finished reply. `texts` bounds the size of that reply (`ShortRead.texts`). It is null if the reply may
+ * have many elements, and the value is then always fetched.
+ */
 export function readPlanOf<Value>(
   type: CollectionType<Value>,
   words: Words,
@@ -83,8 +95,11 @@ export function readPlanOf<Value>(
 }
 
 /**
- * A read whose arguments cannot be wrong. Its reply has all members, or else a number or a text for each argument, if
- * there are any.
+ * Defines a read-only command that needs no argument checks. `returns` describes its reply, which decides whether the
+ * read is short (`readPlanOf`):
+ * - `all`: every member of the collection, as for SMEMBERS.
+ * - `numbers`: one number for each argument, as for SMISMEMBER, or a single number without arguments, as for SCARD.
+ * - `texts`: one stored text for each argument, as for HMGET.
  */
 export function readingMembers<Value>(
   type: CollectionType<Value>,
@@ -109,7 +124,10 @@ export class Editor<Value> {
   readonly #bytesMax: number
   #newMemberBytes = 0
 
-  /** Stores the collection if `change` has changed it. An empty one is deleted. */
+  /**
+   * Calls `change` with an editor on the draft's collection, and stores the result in the draft if anything has
+   * changed. A collection that has become empty is deleted.
+   */
   static run<Value, Outcome>(
     type: CollectionType<Value>,
     draft: Draft,
@@ -136,7 +154,8 @@ export class Editor<Value> {
   /** Returns whether the member is new. */
   set(member: string, value: Value): boolean {
     const isNew = this.get(member) === undefined
-    // V8 hashes a long string by its length alone, so adding megabytes of them would take quadratic time.
+    // Check the size before the end of the command. V8 hashes a long string by its length alone, so adding megabytes of
+    // long members to the map would take quadratic time.
     if (isNew) this.#newMemberBytes += member.length
     if (this.#newMemberBytes > this.#bytesMax)
       throw tooLarge(this.before.type.name, this.#bytesMax, this.#newMemberBytes)
@@ -156,17 +175,20 @@ export class Editor<Value> {
   }
 }
 
-/** A command that changes a set or a sorted set. */
+/** Defines a command that changes a set or a sorted set. Every member of the cluster must support those types. */
 export function changingSet(arity: number, change: NonNullable<KeyCommand['change']>): KeyCommand {
   return { ...changing(arity, change), feature: 'sets' }
 }
 
-/** The change of HDEL, SREM and ZREM. */
+/** Returns the `change` function of HDEL, SREM or ZREM, which removes the named members and counts them. */
 export function removing<Value>(type: CollectionType<Value>): NonNullable<KeyCommand['change']> {
   return (words, draft) => Editor.run(type, draft, (editor) => editor.delete(textsOf(words)))
 }
 
-/** Returns all members at once, as Redis does for a small collection. `textOf` gives what follows each. */
+/**
+ * Defines HSCAN, SSCAN or ZSCAN. It returns all matching members in one page, as Redis does for a small collection.
+ * `textOf` formats the value or score that follows each member in the reply.
+ */
 export function scanning<Value>(type: CollectionType<Value>, textOf?: (value: Value) => string): KeyCommand {
   return reading(-3, (words) => {
     cursorOf(words[2])

@@ -26,8 +26,8 @@ export interface Context {
 }
 
 /**
- * Runs commands in order, on copies of keys. Each call repeats the random numbers of the first. With `repeatsTime`, each
- * script gets the same TIME as in the call before.
+ * Runs commands in order, on copies of keys. Each call repeats the random numbers of the first. With `repeatsTime`,
+ * each script gets the same TIME as in the call before.
  */
 export type Sequence = (source: CellSource, nowMs: number, holder?: Holder, repeatsTime?: boolean) => Promise<Run>
 
@@ -39,7 +39,7 @@ export interface CellSource {
   passOn?(cells: Cells): void
 }
 
-/** A `PartialReply`, which holds a run's replies and counts its new values. */
+/** The part of `PartialReply` that a run uses to keep its replies, and to count the memory of its new values. */
 export interface Holder {
   readonly isStopped: boolean
   keep(reply: Reply): Reply
@@ -48,8 +48,12 @@ export interface Holder {
 
 export interface Run {
   /**
-   * The replies and changes count only with `done`. `lacks-key`: the commands used a key that they were not given.
-   * `stopped`: the holder has no room. `skipped`: the source gave no keys. `value-lost`: a write needed a lost key.
+   * How the run has ended. The replies and changes count only with `done`.
+   * - `lacks-key`: the commands used a key that they were not given.
+   * - `stopped`: the holder has no room.
+   * - `skipped`: the source gave no keys.
+   * - `late`: the deadline passed before a command could start.
+   * - `value-lost`: a write needed a lost key.
    */
   readonly type:
     | 'done'
@@ -62,7 +66,7 @@ export interface Run {
     | 'value-lost'
   readonly replies: readonly Reply[]
   readonly changes: Cells
-  /** In the order of their first use. */
+  /** The keys that the commands have used, in the order of their first use. */
   readonly keys: readonly string[]
 }
 
@@ -168,7 +172,10 @@ export interface ScriptCommand extends Described {
   readonly access: 'readonly' | 'write'
 }
 
-/** Runs after all earlier commands of its connection have ended, and before any later one starts. */
+/**
+ * A command that is not about given keys, such as SCAN, FLUSHDB or SCRIPT. It runs after all earlier commands of its
+ * connection have ended, and before any later one starts.
+ */
 export interface ScanCommand extends Described {
   readonly kind: 'scan'
   readonly access: 'readonly' | 'write'
@@ -185,7 +192,7 @@ export interface LocalCommand extends Described {
   readonly run: (words: Words, client: ClientState, shared: Shared) => Reply
 }
 
-/** `session.ts` runs these itself. */
+/** A command such as MULTI, WATCH or QUIT, which controls the session. `session.ts` runs it itself. */
 export interface ControlCommand extends Described {
   readonly kind: 'control'
   readonly isOpen?: true

@@ -1,5 +1,5 @@
-// Floating-point numbers as Redis prints them, and the arithmetic of INCRBYFLOAT. Redis adds 80-bit floats and prints 17
-// decimals, so 0.1 + 0.2 is 0.3 there, and not with JavaScript's numbers.
+// Floating-point numbers as Redis prints them, and the arithmetic of INCRBYFLOAT. Redis adds 80-bit floats and prints
+// 17 decimals, so 0.1 + 0.2 is 0.3 there, and not with JavaScript's numbers.
 
 import { OrdinaryError, type ReplyError } from '../reply.ts'
 
@@ -11,7 +11,10 @@ export type Float = readonly [numerator: bigint, denominator: bigint] | 'infinit
 const MANTISSA_BITS = 64
 const EXPONENT = { min: -16_445, max: 16_384 }
 const DECIMALS = 17
-/** A number with more binary places has more than 18 significant digits, since 5^26 does, and so is no tie. */
+/**
+ * The most binary places that an exact tie in rounding can have. With more, a number has over 18 significant digits, as
+ * 5^26 does.
+ */
 const TIE_BITS_MAX = 25
 const CHARS_MAX = 5 * 1024 - 1
 
@@ -33,7 +36,9 @@ export function formatNumber(value: number, digits: number): string {
   return isPlain ? text : `${text}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`
 }
 
-/** Null if it is no decimal number within the range of such a float. */
+/**
+ * Parses an 80-bit float. Returns null unless the text is an infinity, or a decimal number within that type's range.
+ */
 export function floatOf(bytes: Uint8Array): Float | null {
   const text = bytes.length > CHARS_MAX ? '' : Buffer.from(bytes).toString('latin1')
   if (/^[+-]?inf(?:inity)?$/i.test(text)) return 'infinite'

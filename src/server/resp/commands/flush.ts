@@ -4,7 +4,7 @@
 // retries depend on, ends snapshots, and aborts a WATCH of an absent key.
 //
 // Any replica of a cache may answer a read alone, and hold keys that the others have evicted. So the flush of a cache
-// lists all reachable replicas. It does so twice, because a delete waits only for W of them.
+// lists the keys of all reachable replicas. It does so twice, because a delete waits for only W replicas.
 
 import { type BatchPace, DeleteBatches } from '../../service/key-pages.ts'
 import { runOperations } from '../execution.ts'
@@ -17,7 +17,9 @@ import type { Execution, ScanCommand } from './command.ts'
 import { DELETE } from './plans.ts'
 import { EVERY_KEY, forEachPage } from './scans.ts'
 
-/** It is cautious, because one timeout would fail the whole flush. */
+/**
+ * The size and duration of the batches of deletes. They are cautious, because one timeout would fail the whole flush.
+ */
 const PACE: BatchPace = { keysFirst: GROUP_KEYS_MAX, batchMsMax: 200 }
 
 /** Given several buckets, a flush skips those that are not in use as databases. */

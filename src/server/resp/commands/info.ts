@@ -1,4 +1,5 @@
-// INFO, ROLE and CONFIG GET, with which clients and tools ask about the server. Every figure comes from this node's counters.
+// INFO, ROLE and CONFIG GET, with which clients and tools ask about the server. Every figure comes from this node's
+// counters.
 
 import { Glob } from '../glob.ts'
 import type { Words } from '../parser.ts'
@@ -120,7 +121,8 @@ function config(words: Words, client: ClientState, shared: Shared): Reply {
 
 export const INFO_COMMANDS: Readonly<Record<string, LocalCommand>> = {
   info: infoOver(SECTIONS),
-  // Clients check the master that a Sentinel names with this. The replication offset is 0, and no replicas are listed.
+  // Clients use ROLE to check the master that a Sentinel names. The replication offset is 0, and no replicas are
+  // listed.
   role: { kind: 'local', arity: 1, run: () => ['master', 0, []] },
   config: { kind: 'local', arity: -2, subcommands: CONFIG_SUBCOMMANDS, run: config },
 }

@@ -65,7 +65,7 @@ function renaming(condition: 'always' | 'absent'): KeyCommand {
     async runInCache(words, execution) {
       const run = async (word: Buffer | undefined, ...steps: Step[]): Promise<Result> =>
         (await runOperations([{ key: keyOf(word), steps, atomicFeature: 'RENAME' }], execution))[0] as Result
-      // With a step that is no plain read, the primary reads from a quorum. R=1 could give an old value to copy.
+      // The condition makes the primary read from a quorum. A plain read with R=1 could give an old value to copy.
       const { status } = await run(words[2], copyOf(await run(words[1], { ...GET, condition: 'exists' })))
       try {
         if (status === 'done') await run(words[1], DELETE)
@@ -116,7 +116,10 @@ export const JOINT_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   },
 }
 
-/** Null unless the command changes several different keys together. Its `task` needs the connection to itself. */
+/**
+ * The work of a command that changes several different keys together, and null for any other command. `job` runs it as
+ * a command of its own. A caller that runs `task` directly must have the connection to itself.
+ */
 export function jointWorkOf(
   command: KeyCommand,
   words: Words,

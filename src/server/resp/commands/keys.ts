@@ -43,7 +43,7 @@ function expireCommand(unit: TimeUnit): KeyCommand {
   })
 }
 
-/** For the result of `STRLEN`. */
+/** The Redis type of a key, from the result of a `STRLEN` step. */
 export function typeOf({ status, existed, sum }: Result): string {
   if (status === 'wrong-type') return COLLECTION_TYPES[Number(sum ?? 0)]?.name ?? 'unknown'
   return existed ? 'string' : 'none'

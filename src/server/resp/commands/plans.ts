@@ -103,7 +103,10 @@ export function runOnDrafts(drafts: Drafts, command: KeyCommand, words: Words): 
   return outcome
 }
 
-/** MGET has to decode a collection to tell it from a string, and on drafts it reads all its keys without a pause. */
+/**
+ * Throws if a command on drafts would decode too many members. MGET has to decode a collection to tell it from a
+ * string, and on drafts it reads all its keys without yielding to the event loop.
+ */
 function requireFewMembers(operations: readonly KeyOperation[], drafts: Drafts): void {
   const keys = operations.filter(({ steps }) => steps.some(({ needsString }) => needsString)).map(({ key }) => key)
   let members = 0
@@ -111,7 +114,7 @@ function requireFewMembers(operations: readonly KeyOperation[], drafts: Drafts):
     const content = drafts.of(key).cell.value?.content
     if (content === undefined || collectionTypeNamedBy(content) === null) continue
     if (members >= READ_MEMBERS_MAX) throw TOO_MANY_MEMBERS
-    // A malformed value may have taken as long as the most members that fit into it.
+    // A malformed value has no members, but decoding it may take as long as for the most members that fit its size.
     members += countMembers(content) || content.bytes.length / '"a",'.length
   }
 }

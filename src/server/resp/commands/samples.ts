@@ -1,5 +1,5 @@
-// Chooses members at random. A write that runs again chooses anew, which is safe: its reply and the value that it stores
-// always come from the same run.
+// Chooses members at random. A write that runs again chooses anew, which is safe: its reply and the value that it
+// stores always come from the same run.
 
 import type { Collection, CollectionType } from '../../../core/atomic/decoded-collection.ts'
 import type { Member } from '../../../core/atomic/member-list.ts'

@@ -1,8 +1,8 @@
 // The commands that list a whole database. A SCAN cursor is an offset in hash space, so it holds no state and works
 // through any node. It is below 2^53, because some clients keep it in a floating-point number.
 //
-// Binary keys are stored under other names (`binary-keys.ts`), so a pattern that starts with text needs a second listing.
-// The cursors of that one start at `LIST_OFFSETS`.
+// Binary keys are stored under other names (`binary-keys.ts`), so a pattern that starts with text needs a second
+// listing for them. The cursors of the second listing start at `LIST_OFFSETS`.
 
 import type { Page } from '../../../dynamo/coordinator/operations.ts'
 import { COLLECTION_TYPES } from '../../../core/atomic/collections.ts'
@@ -59,7 +59,10 @@ function sizeOf({ keys, counted = 0 }: Page): number {
   return keys.length + counted
 }
 
-/** The keys that match. It does not wait for the client to read earlier replies, because the page is in `pagePool`. */
+/**
+ * The keys that match, found in a time slice. Unlike other costly work, this does not wait for the client to read
+ * earlier replies, because the page takes room in `pagePool`, which all connections share.
+ */
 async function matching(names: readonly string[], glob: Glob): Promise<readonly string[]> {
   if (glob === EVERY_KEY || names.length === 0) return names
   const filter = (): string[] => glob.filter(names, (name) => binaryOf(keyOfName(name)))
@@ -73,7 +76,8 @@ export async function forEachPage(
   options: Pick<ListRequest, 'salvage'> = {},
 ): Promise<void> {
   const prefixes = prefixesOf(glob)
-  // A function that waits keeps its variables, so each page has a call of its own, which returns the next position.
+  // A suspended async function keeps its variables alive. So each page is handled in a call of its own, which returns
+  // only the next position.
   const usePage = async (at: PagePosition): Promise<PagePosition | null> => {
     using _room = await pagePool.reserve(LIST_LIMIT_MAX)
     const prefix = prefixes[at.listing]

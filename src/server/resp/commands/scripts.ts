@@ -41,7 +41,10 @@ export function featureOfScript(words: Words): { readonly feature: Feature } | n
   return words.slice(3, 3 + Number(wordOf(words[2]))).every(isUtf8) ? null : { feature: 'binaryScriptKeys' }
 }
 
-/** Without duplicates. A script may declare what is no valid key, as long as it does not use it. */
+/**
+ * The distinct keys that the script declares. Invalid ones are left out: a script may declare an invalid key, as long
+ * as it does not use it.
+ */
 export function declaredKeysOf(words: Words): string[] {
   const declared = words.slice(3, 3 + Math.max(0, Number(wordOf(words[2]))))
   return [...new Set(declared.map(nameOfKey))].filter((key) => checkKey(key) === null)
@@ -65,7 +68,7 @@ function authorize({ shared, target }: Execution, permission: 'read' | 'write', 
   if (rejection !== null) throw errorOfRejected(rejection)
 }
 
-/** It needs the connection to itself. */
+/** Runs a script whose keys may not be known in advance. The connection must run no other command meanwhile. */
 export async function runScript({ access }: ScriptCommand, words: Words, execution: Execution): Promise<Reply> {
   authorize(execution, 'read', 'script')
   const { shared, target } = execution

@@ -1,7 +1,7 @@
 // Subscriptions on the Sentinel port, and the one event that it publishes: `+switch-master`.
 //
-// The event starts with the master's name, and clients ignore it unless that is the name in their configuration. The port
-// answers to any name, so it remembers the names that clients use, and publishes the event under each.
+// The event starts with the master's name, and clients ignore it unless that is the name in their configuration. The
+// port answers to any name, so it remembers the names that clients use, and publishes the event under each.
 
 import type { MasterSwitch } from '../../node/sentinels.ts'
 import { Glob } from '../glob.ts'
@@ -31,7 +31,10 @@ export class MasterNames {
     for (const names of [client.masterNames, this.#ofPort]) remember(names, name.toString('latin1'))
   }
 
-  /** Some clients ask on one connection and subscribe on another. */
+  /**
+   * The names under which this client is told of a switch. A connection that has never asked for the master gets all
+   * names that the port knows, because some clients ask on one connection and subscribe on another.
+   */
   of(client: ClientState): ReadonlySet<string> {
     return client.masterNames ?? new Set([...this.#ofPort, LISTED_NAME])
   }

@@ -1,5 +1,5 @@
-// The commands of the Sentinel port, which tells clients where to connect (`node/sentinels.ts`) and holds no data. It is a
-// port of its own, because StackExchange.Redis takes any port that answers SENTINEL for one without data.
+// The commands of the Sentinel port, which tells clients where to connect (`node/sentinels.ts`) and holds no data. It
+// is a port of its own, because StackExchange.Redis takes any port that answers SENTINEL for one without data.
 
 import { hash } from 'node:crypto'
 import type { RedisAddress, Sentinels } from '../../node/sentinels.ts'
@@ -34,14 +34,14 @@ export function sentinelCommands(sentinels: Sentinels, names: MasterNames): Read
   return table.set('command', commandOver(table))
 }
 
-/** Without a master, each reply is the one that makes its clients try their next Sentinel. */
+/** Runs SENTINEL. If no master is known, each subcommand gives the reply that makes clients try their next Sentinel. */
 function sentinel(words: Words, client: ClientState, sentinels: Sentinels, names: MasterNames): Reply {
   const subcommand = subcommandOf(words, SUBCOMMANDS)
   if (words[2] !== undefined) names.note(words[2], client)
   // No member is read-only, and clients refuse a replica whose INFO says that it is a master.
   if (subcommand === 'replicas' || subcommand === 'slaves') return []
   const others = sentinels.others()
-  // Unreachable ones are not flagged as down, because the clients of a node that is cut off need just those.
+  // Unreachable Sentinels are not flagged as down: if this node is cut off, they are the ones that its clients need.
   if (subcommand === 'sentinels')
     return others.map(({ host, sentinelPort }) => instance('sentinel', host, sentinelPort))
   sentinels.noteClient()

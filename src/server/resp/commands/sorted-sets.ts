@@ -98,7 +98,7 @@ const zcount = reading(4, (words) => {
   })
 })
 
-/** What the name of a command says. ZRANGE leaves both to its options. */
+/** The kind and direction of a range, if the command's name fixes them. ZRANGE takes both from its options. */
 interface Direction {
   readonly kind?: RangeKind
   readonly isReversed?: boolean

@@ -48,7 +48,10 @@ export function isSupported(name: string): boolean {
     : Object.hasOwn(table.get(command)?.subcommands ?? {}, subcommand)
 }
 
-/** The other commands that Redis queues in a transaction. */
+/**
+ * The commands of Redis that Quorate does not support. Redis would queue them in a transaction, so there they are
+ * refused only at EXEC.
+ */
 export const UNSUPPORTED: ReadonlySet<string> = new Set(
   `acl asking bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop
   bzpopmax bzpopmin cluster copy debug dump failover fcall fcall_ro function geoadd geodist geohash geopos georadius

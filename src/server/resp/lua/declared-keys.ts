@@ -2,8 +2,8 @@
 // connection's commands on other keys. Any other must run alone, because those commands could overtake it on a key that
 // it has not revealed yet.
 //
-// Invariant: the answer is true only if it is certain. Every call must name its command, and its key as `KEYS[…]` or as a
-// variable that holds one and has no other use.
+// Invariant: the answer is true only if it is certain. Every call must name its command, and its key as `KEYS[…]` or as
+// a variable that holds one and has no other use.
 
 import { hash } from 'node:crypto'
 import { wordOf } from '../commands/arguments.ts'
@@ -20,7 +20,7 @@ const VARIABLE =
 const CALL = / redis \. p?call \( '(\w+)'(?: , (?:KEYS \[ \w+ \]|unpack \( KEYS \)|(\w+))|(?= \)))(?= ([,)]))/g
 const UNCERTAIN = / (?:_G|(?<!# )KEYS|redis(?! \. (?!p?call )))(?= )/
 
-/** By SHA-1. */
+/** The cached results of `isCertain`, by the script's SHA-1. */
 const answers = new Map<string, boolean>()
 
 /**

@@ -7,8 +7,8 @@
 
 /**
  * This Lua source returns a function that takes a script's SHA-1, its source, KEYS, ARGV and perhaps a seed for
- * `math.random`. Without KEYS it only compiles. Its result is a table with one of `value`, `error` (and perhaps `line`),
- * `invalid`, or `uncompiled` if it needs the source.
+ * `math.random`. Without KEYS it only compiles. Its result is a table with one of `value`, `error` (and perhaps
+ * `line`), `invalid`, or `uncompiled` if it needs the source.
  */
 export const SANDBOX: string = String.raw`
 local host = { call = host_call, pcall = host_pcall, sha1hex = host_sha1hex, encode = host_encode, decode = host_decode }

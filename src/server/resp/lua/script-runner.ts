@@ -57,7 +57,7 @@ interface Run {
   readonly micros: () => number
   /** The error for any command that writes, or null if the script may write. */
   readonly readOnly: ReplyError | null
-  /** Replaces the script's result, even if the script has caught the error. */
+  /** The error that replaces the script's result, even if the script has caught it. */
   refusal: ReplyError | null
   /** The start of the last error that the script was given, other than an `OrdinaryError`. Lua keeps only its text. */
   lastRefused: string | null
@@ -209,7 +209,7 @@ function onlyOf(name: string, values: readonly LuaValue[]): LuaValue {
   return values[0] as LuaValue
 }
 
-/** Null unless it is a string or a number. */
+/** The text of a string or a number, and null for any other value. */
 function textOf(value: LuaValue | undefined, digits: number = 17): string | null {
   if (typeof value !== 'number') return typeof value === 'string' ? value : null
   return formatNumber(value, digits)
@@ -226,7 +226,10 @@ function errorTextOf(text: string): string {
   return messageOf(text).replaceAll(/\p{Cc}/gu, ' ')
 }
 
-/** A script's error is its own choice, unless it passes on a refusal or misses a function. */
+/**
+ * Classifies the error with which a script has ended. It is an `OrdinaryError`, unless the script passes on a refusal
+ * that it was given, or has called a function that does not exist.
+ */
 function errorOf(text: string, { lastRefused }: Run): ReplyError {
   const message = errorTextOf(text)
   const isRefusal = (lastRefused !== null && message.includes(lastRefused)) || LUA_MISSING_FUNCTION.test(message)

@@ -10,7 +10,8 @@ import { ReplyError } from '../reply.ts'
 export const JSON_NULL: unique symbol = Symbol('null')
 
 /**
- * Null is `nil`, and strings hold one byte per character. Bytes and arrays only go into Lua, and `Opaque` only comes out.
+ * A value that passes between JavaScript and Lua. Null is `nil`, and strings hold one byte per character. Bytes and
+ * arrays only go into Lua, and `Opaque` only comes out.
  */
 export type LuaValue =
   | null
@@ -71,13 +72,13 @@ interface Wasm extends Readonly<Record<`_${string}`, CFunction>> {
 export class LuaVm {
   isOutOfMemory = false
   readonly #library: LuaApi
-  /** The library's own wrappers cost several times as much as these calls. */
+  /** The C functions, which are called directly because the library's wrappers cost several times as much. */
   readonly #api: CApi
   readonly #scratch: number
   readonly #wasm: Wasm
   readonly #state: number
   #bytes = 0
-  /** What the value that is being read may still take. */
+  /** How many more bytes the value that is being copied out of Lua may take. */
   #bytesLeft = 0
   #heap: Buffer = Buffer.alloc(0)
 
@@ -139,7 +140,10 @@ export class LuaVm {
     this.#api.lua_rawseti(this.#state, REGISTRY, 1)
   }
 
-  /** Calls that function, which must catch its errors. Throws a `LuaError` if its result is too large or too deep. */
+  /**
+   * Calls the function that `start` has kept, which must catch its own errors. Throws a `LuaError` if the result is too
+   * large or too deep.
+   */
   call(...values: readonly LuaValue[]): LuaValue {
     const api = this.#api
     const state = this.#state
@@ -152,7 +156,7 @@ export class LuaVm {
     return this.#read(state, 1, 0)
   }
 
-  /** Memory is replaced when it grows. */
+  /** A view of the WebAssembly memory. Growing the memory detaches the old view, which then has length 0. */
   get #memory(): Buffer {
     if (this.#heap.length === 0) this.#heap = Buffer.from(this.#wasm.HEAPU8.buffer)
     return this.#heap
