@@ -1,4 +1,5 @@
-// Builds the parts of the data plane that serve atomic buckets and commands on caches, and registers their peer requests.
+// Builds the parts of the data plane that serve atomic buckets and commands on caches, and registers their peer
+// requests.
 
 import { Acceptor } from '../../extensions/atomic/acceptor.ts'
 import { AtomicCoordinator } from '../../extensions/atomic/atomic-coordinator.ts'
@@ -35,7 +36,7 @@ export interface AtomicPlane {
   readonly revisionFloors: RevisionFloors
   /** Learns the revision floor of a bucket's current generation now, because more members may be down later. */
   readonly learnRevisionFloor: (bucket: string) => Promise<void>
-  /** Does the same for a few of the buckets whose floor this node lacks. */
+  /** Learns the revision floors of a few of the buckets for which this node lacks one. */
   readonly learnMissingRevisionFloors: (signal: AbortSignal) => Promise<void>
 }
 

@@ -48,7 +48,7 @@ export interface ControlPlane extends ClusterParts {
   readonly setAside: SetAside
   readonly lossGossip: LossGossip
   readonly handovers: HandoverRecord
-  /** Also logs a warning that is new. */
+  /** Returns the partitions that have several replicas on one host, and logs any warning about them that is new. */
   readonly sharedHosts: () => SharedHosts
 }
 
@@ -60,7 +60,7 @@ interface Base {
   readonly table: () => MemberTable | null
   readonly members: () => readonly string[]
   readonly ownLevel: number
-  /** Without those that `--pardon` has lifted. */
+  /** The earlier runs of the data directory, as `--pardon` has left them. */
   readonly endedRuns: StorageLayer['endedRuns']
 }
 
@@ -365,7 +365,10 @@ function buildLossGossip({ options, below }: Base, peers: PeerParts, requests: P
   return lossGossip
 }
 
-/** With fewer operations in a heartbeat interval, a node's callers hardly notice a backup, and need not slow it down. */
+/**
+ * The client operations in one heartbeat interval from which a node tells its peers that it is serving callers. With
+ * fewer, the callers hardly notice low-priority work such as a backup, so it need not slow down for them.
+ */
 const CALLER_OPERATIONS_MIN = 5
 
 /** Gives the links this node's hello and its handler of requests. */

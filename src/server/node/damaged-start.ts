@@ -1,5 +1,5 @@
-// Decides whether a node may start on a damaged data directory. A member with peers rebuilds from them. A sole member has
-// the only copy, and a start would make its loss final, so it needs the operator's consent.
+// Decides whether a node may start on a damaged data directory. A member with peers rebuilds from them. A sole member
+// has the only copy, and a start would make its loss final, so it needs the operator's consent.
 
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import { type BucketTable, decodeBucketTable } from '../../core/membership/bucket-entries.ts'
@@ -13,7 +13,10 @@ import type { NodeOptions } from './options.ts'
 
 type StartOptions = Pick<NodeOptions, 'name' | 'join' | 'expect' | 'acceptLoss'>
 
-/** The catalog entries that say whose the records are, where they belong and what they mean. */
+/**
+ * The catalog entries without which the records cannot be interpreted: the directory's owner, the member table, and the
+ * buckets' settings.
+ */
 export const COPIED_CATALOG_NAMES: readonly string[] = [OWNER, MEMBER_TABLE, BUCKET_TABLE, UNKNOWN_MODES]
 
 /** The refusal names this many files. The log has all of them. */
@@ -48,7 +51,8 @@ function bucketsOf({ state }: Damage): BucketTable {
 
 function holdsOnlyCaches(damage: Damage): boolean {
   const { state, catalogStatusOf } = damage
-  // Only records show an unconfigured bucket, and damage that has taken the table may have taken all of them.
+  // Only its records reveal an unconfigured bucket, and damage that has reached the bucket table may have destroyed all
+  // of them.
   if (catalogStatusOf(BUCKET_TABLE) === 'repaired') return false
   const caches = new Set<string>()
   for (const [bucket, entry] of bucketsOf(damage)) {

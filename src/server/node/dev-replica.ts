@@ -76,7 +76,8 @@ export class DevReplica implements DevReplicaApi {
 
     replica.maintenance.remove(name.partition, entry)
     repairScheduler.treeWalks.delete(name.partition)
-    // Requests to all primaries at once could each pass the checks. The last to look again then finds no other copy.
+    // Concurrent requests to all primaries could each pass the checks, and lose every copy. So read the others again:
+    // at least the last primary to do so finds a copy missing, and restores its own.
     const others = primaries.filter((member) => member !== self)
     const remaining = await this.#read(others, name, 'records')
     if (others.every((member) => remaining.get(member) !== null)) return { type: 'lost', versions }
@@ -123,7 +124,7 @@ export class DevReplica implements DevReplicaApi {
   }
 }
 
-/** Any member may hold a hint of the key. */
+/** Returns the reason why a hint of the key may still arrive, or null. Any member may hold one, so all must answer. */
 function whyNotQuiet(members: readonly string[], hints: Holdings): string | null {
   const silent = members.filter((member) => !hints.has(member))
   if (silent.length > 0) return `${silent.join(', ')} did not answer; wait until all members are reachable`

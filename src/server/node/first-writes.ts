@@ -1,8 +1,9 @@
 // Configures a bucket for its first write, under `--new-buckets` (service/new-buckets.ts).
 //
 // Nothing records that an unconfigured bucket has keys, so the members are asked. A bucket with keys is configured as
-// `siblings`, which it already is, so that its later writes need not ask again. An empty one is created as by an operator,
-// and the two-phase commit of that (cluster/buckets/bucket-finalizer.ts) decides between concurrent first writes.
+// `siblings`, which it already is, so that its later writes need not ask again. An empty one is created as by an
+// operator, and the two-phase commit of that (cluster/buckets/bucket-finalizer.ts) decides between concurrent first
+// writes.
 
 import { bucketDefaults } from '../../dynamo/cluster/cluster-view.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
@@ -12,7 +13,10 @@ import type { BucketOutcome, FirstWriteOutcome, NewBucketMode, NodeApi } from '.
 import { type HeldBuckets, pollHeldBuckets } from './status/bucket-listing.ts'
 import type { Components } from './components.ts'
 
-/** Members exchange the bucket table whole, and a first write needs no `admin` scope. */
+/**
+ * A first write creates no bucket once this many are configured. The limit is needed because members exchange the whole
+ * bucket table, and a first write needs no `admin` scope.
+ */
 export const CREATED_BUCKETS_MAX = 10_000
 
 const READY = { type: 'ready' } as const
@@ -22,9 +26,12 @@ export class FirstWrites {
   readonly #components: Components
   readonly #clock: Clock
   readonly #budgetMs: number
-  /** By mode and bucket. */
+  /** The attempts to configure a bucket that are in progress, by mode and bucket. */
   readonly #running = new Map<string, Promise<FirstWriteOutcome>>()
-  /** By bucket, the writes that wait. They go on as soon as any node has created it, while this one may be backing off. */
+  /**
+   * The writes that wait, by bucket. They go on as soon as any node has created the bucket, even if this node's own
+   * attempt is still backing off.
+   */
   readonly #waiting = new Map<string, Set<(outcome: FirstWriteOutcome) => void>>()
   #lastPoll: Promise<unknown> = Promise.resolve()
   #nextPoll: Promise<HeldBuckets> | null = null
@@ -93,7 +100,10 @@ export class FirstWrites {
     return isAnyReachable ? outcome : { type: 'members-unreachable', members: outcome.members }
   }
 
-  /** One poll runs at a time, and all callers that arrive meanwhile share the next, so writes cannot multiply the peer traffic. */
+  /**
+   * One poll runs at a time, and all callers that arrive meanwhile share the next, so writes cannot multiply the peer
+   * traffic.
+   */
   #poll(): Promise<HeldBuckets> {
     const poll = async (): Promise<HeldBuckets> => {
       this.#nextPoll = null

@@ -29,7 +29,10 @@ export interface LifecycleState {
   countOperations: () => number
   /** Whether peers may be answered. */
   readonly serving: () => boolean
-  /** Whether new requests should be sent here. Unlike `whyNotServing`, it heeds an announced shutdown and the disk. */
+  /**
+   * Whether new requests should be sent here. Unlike `whyNotServing`, it also takes an announced shutdown and a faulty
+   * disk into account.
+   */
   readonly isReady: () => boolean
   /** Returns a readable reason why clients cannot be served, or null if they can. */
   readonly whyNotServing: () => string | null

@@ -241,15 +241,19 @@ export class NodeLifecycle implements LifecycleState {
   }
 
   /**
-   * Exchanges bucket tables with the linked peers, so that a node that missed a deletion, or runs on a backup from before
-   * it, does not serve the deleted keys. A peer that is slow to answer delays the start by one heartbeat at most.
+   * Exchanges bucket tables with the linked peers, so that a node that missed a deletion, or runs on a backup from
+   * before it, does not serve the deleted keys. A peer that is slow to answer delays the start by one heartbeat at
+   * most.
    */
   async #catchUpOnBuckets({ pushPull, links }: Components): Promise<void> {
     const synced = Promise.all(links.members.map((member) => pushPull.sync(member, 'settings', null)))
     await this.#waitFor(synced, this.#options.timings.heartbeatMs)
   }
 
-  /** An empty sole member takes no write before the cluster that it was told to join has had time to refuse it. */
+  /**
+   * Waits for the first answer from the `--join` addresses. An empty sole member must take no write before the cluster
+   * that it was told to join has had time to refuse it.
+   */
   async #awaitSeeds({ refusedJoin }: Components): Promise<void> {
     const { clock, timings } = this.#options
     const until = clock.monotonic() + timings.failureTimeoutMs
@@ -324,7 +328,10 @@ export class NodeLifecycle implements LifecycleState {
     await components?.storage.close()
   }
 
-  /** Writes missing files again before the copy in memory ends. If that is not possible, the stop is a failure. */
+  /**
+   * Rewrites the files that are missing from the data directory, while their data is still in memory. If that is not
+   * possible, the node stops with a failure.
+   */
   async #settleFiles(missingFiles: MissingFiles): Promise<void> {
     const obstacle = await missingFiles.settle()
     if (obstacle !== null) {

@@ -1,18 +1,20 @@
-// The time for Redis's TIME. Rate limiters name a sorted set's members after it, so two scripts on one key must never get
-// the same microsecond. The wall clock cannot ensure that: it has whole milliseconds, and differs between the nodes.
+// The time for Redis's TIME. Rate limiters name a sorted set's members after it, so two scripts on one key must never
+// get the same microsecond. The wall clock cannot ensure that: it has whole milliseconds, and differs between the
+// nodes.
 //
-// So a reading is an event of the hybrid logical clock, which every peer message carries. A script that sees another's write
-// then gets a later time, on whichever node it runs.
+// So a reading is an event of the hybrid logical clock, which every peer message carries. A script that sees another's
+// write then gets a later time, on whichever node it runs.
 
 import { type HybridClock, hybridFromMs, microsFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 
 /**
- * An event advances the hybrid clock by almost this much, so more frequent ones would push it ahead and expire values early.
- * No script is that short, but a pipelined TIME can be.
+ * The least time between two readings that count as events. An event advances the hybrid clock by almost this much, so
+ * more frequent events would push it ahead and expire values early. No script is that short, but a pipelined TIME can
+ * be.
  */
 const EVENT_MS = 0.002
-/** Leaves room for a few events within the millisecond. */
+/** The largest fraction of a millisecond in a reading. It leaves room for a few more events within that millisecond. */
 const FRACTION_MAX = 0.99
 
 export class MicrosecondClock {

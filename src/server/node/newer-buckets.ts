@@ -1,7 +1,8 @@
-// Records in the open losses which buckets are created, cleared or deleted after them, and so cannot have lost a key.
+// Records which buckets were created, cleared or deleted after an open loss (`cluster/disks/loss-table.ts`), and so
+// cannot have lost a key in it.
 //
-// The member that makes the change does that, because only it knows the order of the two. If it crashes in between, the
-// bucket still counts as affected.
+// The member that changes the bucket records this, because only it knows that the change came after the loss. If it
+// crashes between the change and the record, the bucket still counts as affected.
 
 import { bucketNameOf, storedNameOf } from '../../core/bucket-generation.ts'
 import type { ControlPlane } from './control-plane.ts'
@@ -10,7 +11,10 @@ import type { StorageLayer } from './storage-layer.ts'
 
 type Deps = StorageLayer & ControlPlane
 
-/** Runs a change of a bucket. If the bucket begins empty with it, the linked members know that before this resolves. */
+/**
+ * Runs a change of a bucket. If the change creates or empties the bucket, the linked members learn before this resolves
+ * that the open losses do not affect it.
+ */
 export function changeBucket<Outcome extends { readonly type: string }>(
   deps: Deps,
   bucket: string,

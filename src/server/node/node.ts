@@ -258,7 +258,8 @@ export class QuorateNode implements NodeApi {
     const why = this.lifecycle.whyNotChangingMembers() ?? this.lifecycle.whyReadOnly()
     const { table, proposer } = this.lifecycle.requireComponents().membership
     if (why !== null || !table) return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
-    // A leaving member may exit before it has passed a request on. But it may be the only one that can undo its own departure.
+    // A leaving member may exit before it has passed a request on. But it may be the only one that can undo its own
+    // departure.
     const removals = changes.filter((change) => change.type === 'remove')
     const undoesChange = (): boolean => removals.length > 0 && reopens(table, proposer, removals)
     if (table.transitions.isLeaving(this.name) && !undoesChange()) return { type: 'not-serving', detail: LEAVING }
@@ -278,8 +279,8 @@ export class QuorateNode implements NodeApi {
 
   /**
    * A joining node may propose changes only once it holds data. In a small cluster that takes a moment, so wait
-   * briefly. A node that has just returned also waits for the others to withdraw its pending removal, which it cannot do
-   * itself.
+   * briefly. A node that has just returned also waits for the others to withdraw its pending removal, which it cannot
+   * do itself.
    */
   async #waitUntilMayPropose(): Promise<boolean> {
     const { clock, timings } = this.#options

@@ -43,11 +43,16 @@ export interface NodeOptions {
   readonly zone: string | null
   readonly weight: number
   readonly dev: boolean
-  /** The ids of the damage in spite of which a sole member starts (`damaged-start.ts`). */
+  /**
+   * The ids given with `--accept-loss`. A sole member starts despite damage that has one of them (`damaged-start.ts`).
+   */
   readonly acceptLoss?: readonly string[]
   /** Feed cursors that were issued under another epoch have expired. Absent: 0. */
   readonly feedEpoch?: number
-  /** The marks of an old copy that the operator lifts (`cluster/disks/disk-history.ts`). */
+  /**
+   * The ids given with `--pardon`. Each clears a mark that calls the data directory an old copy
+   * (`cluster/disks/disk-history.ts`).
+   */
   readonly pardon?: readonly string[]
   /** Removes a host that no member has reached for `afterMs`, if at least `hostsMin` hosts remain. Absent: never. */
   readonly autoRemoval?: { readonly afterMs: number; readonly hostsMin: number }
@@ -67,7 +72,7 @@ export interface NodeOptions {
   readonly disk: Disk | null
   /** Finds the directories in this node's data directory whose processes have left the cluster. */
   readonly abandonedDirectories?: () => readonly string[]
-  /** The warnings about this node's settings that are to be findings. */
+  /** Warnings about this node's settings, which the cluster's status shows as findings. */
   readonly doubtfulSettings?: readonly { readonly message: string; readonly advice: string }[]
   readonly random: Random
   readonly logger: Logger
@@ -117,7 +122,10 @@ export const DEFAULT_LIMITS = {
   partBytes: DEFAULT_LINK_SETTINGS.partBytes,
   /** The fewest reads or writes that are sent to a peer as a batch. */
   batchKeysMin: 2,
-  /** A counter is surveyed once that can free this many attempts for each member, and at least one. */
+  /**
+   * A survey of a counter (`data-types/surveys.ts`) begins once it can free this many attempts for each member, and at
+   * least one attempt.
+   */
   surveyAttemptsPerMember: 3,
   /** The most hint bytes granted to a peer per handoff request. */
   handoffBytesMax: 1 << 20,
@@ -125,7 +133,7 @@ export const DEFAULT_LIMITS = {
   syncBytesMax: 256 << 10,
   /** How many actors a partition clock may hold, beyond a few per member, before old ones are retired. */
   endedActorsMax: 16,
-  /** A longer feed cursor is stored, and the event id names it. */
+  /** The longest event id of a change feed. A longer cursor is stored in the cluster, and the event id refers to it. */
   eventIdCharsMax: 1900,
   ...DEFAULT_VALUE_LIMITS,
 }

@@ -111,8 +111,8 @@ export function buildRepairLayer(
     },
     send: (hint, withinMs) => sendHint(below.hintWrites, hint, withinMs),
   })
-  // Replacing a value with an expiry marker cannot be undone, and no other replica checks it. So a majority of nodes must
-  // agree with this node's clock.
+  // Replacing a value with an expiry marker cannot be undone, and no other replica checks it. So a majority of nodes
+  // must agree with this node's clock.
   const mayMark = (): boolean => below.featureLevels.allSupport('expiryMarkers') && lifecycle.clockWatch.hasMajority
   const isClockConfirmed = (): boolean => lifecycle.clockWatch.isConfirmed
   const hintTrimming = new HintTrimming({

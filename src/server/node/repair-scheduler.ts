@@ -413,7 +413,7 @@ export class RepairScheduler {
     return this.#deps.rebuildTracker.progress.packedKeys
   }
 
-  /** The progress as this member can read it. */
+  /** The progress in the form that `member` understands: an older member gets no `pace`. */
   progressFor(member: string): Progress {
     const { progress } = this
     if (this.#deps.featureLevels.supports(member, 'pace')) return progress

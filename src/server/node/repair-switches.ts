@@ -1,8 +1,8 @@
 // Pauses hinted handoff and anti-entropy in dev mode, so that a user can watch each repair on its own.
 //
-// The switches are in memory, so a cluster that starts again runs every repair. But a common way to make a replica stale
-// is to kill its node, which must then not mend itself when it returns. So a member tells its switches to each peer that
-// links, and the later setting wins.
+// The switches are in memory, so a cluster that starts again runs every repair. But a common way to make a replica
+// stale is to kill its node, which must then not repair itself when it returns. So a member sends its switches to each
+// peer that connects, and the later setting wins.
 
 import { reportIfBug } from '../../errors.ts'
 import type { RepairSwitchesRequest } from '../../support/protocol/dev-messages.ts'

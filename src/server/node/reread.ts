@@ -1,9 +1,10 @@
 // Reads files again that an earlier start could not read (`storage/recovery/reread-lists.ts`), before the node has any
 // link.
 //
-// Old files would bring back whatever was deleted and purged since. So they are merged only into the partitions that have
-// been bootstrapping or lost ever since, where nothing is purged. After several failed starts the newest files go first,
-// because they hold the deletes that concern the older ones. A merge can be repeated, so a crash needs no care.
+// Old files would bring back whatever was deleted and purged since. So they are merged only into the partitions that
+// have been bootstrapping or lost ever since, where nothing is purged. After several failed starts the newest files go
+// first, because they hold the deletes that concern the older ones. A merge is idempotent, so after a crash it is
+// simply repeated.
 
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
 import { EMPTY_RECORD, isEmptyRecord, type KeyRecord } from '../../core/causality/record.ts'
@@ -170,14 +171,20 @@ async function mergePartition(partition: PartitionId, merge: Merge): Promise<boo
   return true
 }
 
-/** A key that only the present state has may have been deleted and purged in the old one. */
+/**
+ * Yields the keys of both states. A key that only the present state has is merged too, because it may have been deleted
+ * and purged in the old one.
+ */
 function* keysOf(partition: PartitionId, { old, storage }: Merge): Iterable<MemtableEntry> {
   for (const entry of storage.memtable.scan(partition, null))
     if (!old.memtable.peek(partition, entry.bucket, entry.key)) yield entry
   yield* old.memtable.scan(partition, null)
 }
 
-/** A bucket whose settings were hidden, and that has been configured or written with incompatible ones since. */
+/**
+ * Finds a bucket whose settings a read error has hidden, and that has since been configured or written with
+ * incompatible ones.
+ */
 function changedBucket(old: Storage, storage: Storage): string | undefined {
   const buckets = bucketsOf(storage)
   for (const [name, { settings, generation, revision }] of bucketsOf(old)) {

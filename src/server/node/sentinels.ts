@@ -6,8 +6,8 @@
 //
 // Some clients, such as Jedis, ask once and then only follow `+switch-master`. They ask every Sentinel, so they may use
 // any member, and if that member dies its Sentinel dies with it. So a Sentinel publishes a switch whenever any member
-// stops serving, even though its own answer stays the same. It publishes no guess: a node that is cut off would send away
-// the clients of the members that it cannot reach.
+// stops serving, even though its own answer stays the same. It publishes no guess: a node that is cut off would send
+// away the clients of the members that it cannot reach.
 
 import type { SentinelRequest } from '../../support/protocol/redis-messages.ts'
 import type { Components } from './components.ts'
@@ -26,18 +26,30 @@ export interface MasterSwitch {
 
 interface AddressInUse {
   readonly address: RedisAddress
-  /** When the switch is due. Null while the address serves, or no other does. */
+  /** When the switch away from the address is due. Null while the address serves, or while no other address does. */
   switchAt: number | null
 }
 
 const CHECK_MS = 100
-/** The link of a member that restarts can replace its old one unnoticed. */
+/**
+ * How often the announcements are repeated, because the link of a member that restarts can replace its old one
+ * unnoticed.
+ */
 const REPEAT_MS = 10_000
-/** A link that is only being renewed must not cost the clients their connections. */
+/**
+ * How long a member must have stopped serving before clients are moved. A link that is only being renewed must not cost
+ * them their connections.
+ */
 const GRACE_MS = 200
-/** Another Sentinel that is cut off too may send further clients here. */
+/**
+ * How often a node that is not the master closes its Redis connections again, because another Sentinel that is cut off
+ * too may send further clients here.
+ */
 const DISCONNECT_AGAIN_MS = 5000
-/** A pool of connections starts afresh whenever the master changes, so a guess is kept for this long. */
+/**
+ * How long a random choice of the master is kept, because a client's connection pool starts afresh whenever the master
+ * changes.
+ */
 const GUESS_MS = 1000
 
 export class Sentinels {
@@ -63,7 +75,7 @@ export class Sentinels {
     lifecycle.onServing((components) => {
       components.links.onChange((member, isReachable) => {
         this.#told.delete(member)
-        // It may return without a Sentinel, and then announces nothing.
+        // The member may return without a Sentinel port, and then announces nothing that would correct its old state.
         const last = this.#announced.get(member)
         if (last && !isReachable) this.#announced.set(member, { ...last, isMaster: false })
       })
@@ -80,7 +92,9 @@ export class Sentinels {
     })
   }
 
-  /** Call once both ports listen. `disconnect` closes their connections, which makes clients ask for the master again. */
+  /**
+   * Call once both ports listen. `disconnect` closes their connections, which makes clients ask for the master again.
+   */
   open(address: RedisAddress, disconnect: () => void): void {
     this.#own = { address, disconnect }
   }
@@ -142,8 +156,9 @@ export class Sentinels {
   }
 
   /**
-   * If there is a majority, it is among the members that this node cannot reach. Those that it had lost while it still
-   * knew of a master are more likely to be dead.
+   * Guesses a master while this node knows of no serving member. If a majority exists, it is among the members that
+   * this node cannot reach. The guess prefers the members that were lost last: those that were lost while this node
+   * still knew of a master are more likely to be dead.
    */
   #guessMaster(): RedisAddress | null {
     const unreachable = this.others().filter(({ isReachable }) => !isReachable)
@@ -197,8 +212,9 @@ export class Sentinels {
   }
 
   /**
-   * A node that is being cut off loses its links one by one, and must not call the clients of the first member that it
-   * loses to itself. So it first waits until each remaining link has answered or has been given up.
+   * Publishes the switches that are due. A node that is being cut off loses its links one by one, and must not redirect
+   * the clients of the first lost member to itself. So it first waits until each remaining link has answered or has
+   * been given up.
    */
   async #publishDueSwitches({ links }: Components): Promise<void> {
     const { clock, timings } = this.#options

@@ -10,7 +10,10 @@ import { versionOf } from '../../extensions/atomic/key-operations.ts'
 import { shownVersion } from '../../extensions/data-types/data-type-coordinator.ts'
 import { COUNTERS, type Kind, MAPS, SETS } from '../../extensions/data-types/edits.ts'
 
-/** One of `held` must be live. Returns null if only a read can tell. */
+/**
+ * The versions that a read would show for these stored ones, at least one of which must be live. Returns null if that
+ * takes a real read.
+ */
 export function shownOf(mode: ConflictMode, held: readonly Version[], nowMs: number): readonly Version[] | null {
   switch (mode) {
     case 'siblings':

@@ -76,7 +76,10 @@ export function buildSnapshotPlane(
   }
 }
 
-/** Only a hold needs a node that is serving. One that has just restarted must be able to say that its part is gone. */
+/**
+ * Of these requests, only `snapshot-hold` is refused while the node is not serving. A node that has just restarted must
+ * be able to answer the others, to say that its part of the snapshot is gone.
+ */
 function registerHandlers(requests: PeerRequests, deps: PartReaderDeps, stopping: AbortSignal): void {
   const { holder } = deps
   requests.registerGuarded('snapshot-hold', (_from, request) => {

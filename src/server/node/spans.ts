@@ -42,7 +42,9 @@ export function tracedCoordinator({ run }: Coordinator, tracer: Tracer, node: st
   return coordinatorOf((calls) => run(calls.flatMap(singlesOf).map(traced)))
 }
 
-/** Background work, such as gossip and anti-entropy, carries no trace and gets no span. A batch gets one for each trace. */
+/**
+ * Background work, such as gossip and anti-entropy, carries no trace and gets no span. A batch gets one for each trace.
+ */
 export function tracedHandler(handler: RequestHandler, tracer: Tracer, node: string): RequestHandler {
   return (from, request, context) => {
     const traces = context.trace === null ? tracesInBatch(request) : [context.trace]

@@ -1,5 +1,5 @@
-// Tells the storage whether each bucket's values belong in memory or on disk, and lets it fetch a damaged value from other
-// replicas.
+// Tells the storage whether each bucket's values belong in memory or on disk, and lets it fetch a damaged value from
+// other replicas.
 
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { placeOfValues } from '../../core/membership/bucket-settings.ts'

@@ -1,9 +1,9 @@
 // Takes all members through the steps of a compaction. A run can take hours, and a load balancer or a shared port sends
-// each request to another member. So the run has no coordinator: every member remembers its own part, and whichever gets
-// a request asks them all and starts what is next.
+// each request to another member. So the run has no coordinator: every member remembers its own part, and whichever
+// gets a request asks them all and starts what is next.
 //
-// Invariant: a member begins a step only when all others have finished the one before, or are skipped. A member that was
-// skipped once stays so, and fails the run. The others go on and erase what they can.
+// Invariant: a member begins a step only when all others have finished the one before, or are skipped. A member that
+// was skipped once stays so, and fails the run. The others go on and erase what they can.
 
 import { sleep } from '../../../support/ports/clock.ts'
 import type { CompactionStatus, CompactionStep } from '../../../support/schemas/compaction.ts'
@@ -17,7 +17,10 @@ const ADVANCE_MS = 1000
 const POLL_MS = { min: 5, max: 200 }
 const ID_BYTES = 8
 const ONLY_REPORT = 0
-/** These steps load a member, and two members that rewrote the same register would compete. */
+/**
+ * The steps that only one member takes at a time. They put a member under load, and two members that rewrote the same
+ * register would compete.
+ */
 const ONE_AT_A_TIME: ReadonlySet<CompactionStep> = new Set(['records', 'files'])
 
 export function advanceCompaction(
@@ -77,7 +80,10 @@ class ClusterCompaction {
     })
   }
 
-  /** Skips a member whose obstacle lasts. One that has just started needs a moment for its links and its first sync. */
+  /**
+   * Asks a member to begin the step, or only to report, and skips it if it still has an obstacle after
+   * `repairBudgetMs`. A member that has just started needs a moment for its links and its first sync.
+   */
   async #ask(member: string, step: number): Promise<void> {
     const { clock, timings } = this.#options
     const untilAt = clock.monotonic() + timings.repairBudgetMs

@@ -1,8 +1,8 @@
 // Removes the values that an up-to-date record holds although no read shows them: expired values, what a transaction's
-// lock or decision hides, and the removed elements in a sibling of a set or map. Background work or the key's next write
-// would remove them too, but at no certain time.
+// lock or decision hides, and the removed elements in a sibling of a set or map. Background work or the key's next
+// write would remove them too, but at no certain time.
 //
-// Clients keep creating locks. So only those count that the first pass has found.
+// Clients keep creating locks, so a compaction waits only for the locks that its first pass has found.
 
 import { locksIn } from '../../../core/atomic/lock.ts'
 import type { Command } from '../../../core/atomic/proposal.ts'
@@ -88,7 +88,10 @@ export class HiddenValues {
     return this.#found
   }
 
-  /** A record with siblings or a lock also reads as expired here. */
+  /**
+   * Selects the records that may hide a value, without decoding them. `expiryOf` returns −1 for a record with siblings
+   * or a lock, so the test for expiry selects those too.
+   */
   readonly #isWorthDecoding: RecordTest = (buffer, at, _bytes, bucket, keyAt) =>
     expiryOf(buffer, at) < this.#expiredBeforeMs ||
     buffer[keyAt] === RECORD_PREFIX.charCodeAt(0) ||

@@ -36,10 +36,10 @@ interface Run extends Findings {
 
 /** How many runs a member remembers. */
 const RUNS_MAX = 16
-/** A wait gives up after this many budgets of a repair request in which nothing has moved. */
+/** A wait gives up after this many times `repairBudgetMs` without progress. */
 const PATIENCE_BUDGETS = 3
 const PAUSE_MS_MIN = 10
-/** A UTF-16 unit takes at most three bytes. */
+/** The longest problem or warning that fits a peer message. A UTF-16 unit takes at most three bytes. */
 const REMARK_CHARS_MAX = Math.floor(DETAIL_BYTES_MAX / 3)
 const LISTED_BUCKETS_MAX = 100
 const MEMBERS_CHANGED = 'has seen the members change during the compaction'
@@ -146,7 +146,7 @@ export class MemberCompaction {
     if (targets.length > 0) run.problems.push(`holds hints that it could not deliver to ${named(targets)}`)
   }
 
-  /** Resolves with the targets of those that remain. */
+  /** Delivers the hints that exist now, and resolves with the targets of those that remain. */
   async #deliverPresentHints(run: Run): Promise<string[]> {
     const { storage, repairScheduler } = this.#deps
     let last = 0
@@ -235,7 +235,10 @@ export class MemberCompaction {
     options.logger.info({ bytesBefore, bytesAfter, problems: run.problems }, 'a compaction of the files has ended')
   }
 
-  /** Calls `countLeft` until it returns 0, or has stopped falling. A run that has failed anyway waits only briefly. */
+  /**
+   * Calls `countLeft` until the count is 0 or has stopped falling, and resolves with whether it reached 0. A run that
+   * has failed anyway waits only briefly.
+   */
   async #untilNone(run: Run, countLeft: () => number | Promise<number>): Promise<boolean> {
     const { clock, timings } = this.#deps.options
     const { signal } = this.#deps.lifecycle.background

@@ -1,8 +1,9 @@
 // Carries out `--remove-after`: removes a host that no member has reached for that long.
 //
-// There is no election. Every ring member with the setting surveys the others while it misses a member, and announces
-// the result. It stops when it hears the announcements of a member with a lower name. Safety does not depend on that:
-// a removal needs a reply from every member of every other host, and passes the same guard as an operator's, unforced.
+// There is no election. While a member is unreachable, every ring member with the setting polls the others, and
+// announces the result. It stops when it hears the announcements of a member with a lower name. Safety does not depend
+// on that: a removal needs a reply from every member of every other host, and passes the same guard as an operator's
+// removal without `--force`.
 
 import type { Change } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'

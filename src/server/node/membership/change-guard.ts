@@ -1,7 +1,8 @@
 // Carries out a request for a membership change, unless it could discard the last copy of a strict write. This file
 // gathers the facts, and core/removal/decision.ts decides.
+//
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
-// that other members are making at the same moment, and those that the change sets off.
+// that other members are making at the same moment, and the pending removals that the change would trigger.
 
 import { textOf } from '../../../core/findings.ts'
 import { type Change, isChange, type MemberRemoval } from '../../../core/membership/changes.ts'
@@ -26,7 +27,9 @@ export interface GuardHooks {
   readonly propose?: (decision: Decision) => Promise<void>
 }
 
-/** Without `isMade`, it only plans. Resolves with null if the members changed meanwhile, so that the caller tries again. */
+/**
+ * Without `isMade`, it only plans. Resolves with null if the members changed meanwhile, so that the caller tries again.
+ */
 export async function guardedChange(
   components: Components,
   options: NodeOptions,
@@ -48,10 +51,10 @@ export async function guardedChange(
   const pending = setOffBy(table, changes).filter((change) => change.type === 'remove')
   const gone = [...requested, ...pending].map(({ name }) => name)
   const isForced = (removal: Change): boolean => removedMembers.isForced(removal)
-  // Another member may have seen the return that ends a force.
+  // A pending removal stops counting as forced once its member has returned. Another member may have seen that.
   if (requested.length === 0 && pending.some(isForced)) await removedMembers.collectNotes(links.members)
 
-  // A name can join again, so a removal is announced by its storage.
+  // A member's name can join again, so the announcement of a removal names the storage identity instead.
   const subjectOf = (name: string): string => `remove ${table.storageOf(name)}`
   const { others, withdraw } = await intents.announce(isMade ? gone.map(subjectOf) : [])
   const isRepeated = gone.every((name) => table.transitions.removed.has(name)) && !table.transitions.hasWaitingRemoval
@@ -84,8 +87,8 @@ export async function guardedChange(
     await withdraw()
     return null
   }
-  // A replaced member may return at any moment, and only the nodes that know of the request notice that. So tell them now.
-  // Then withdraw the announcement, or other requests would count a member that has returned as being removed.
+  // A replaced member may return at any moment, and only the nodes that know of the request notice that. So tell them
+  // now. Then withdraw the announcement, or other requests would count a member that has returned as being removed.
   if (pending.length > 0 || requested.some(({ replacement }) => replacement !== undefined)) {
     await exchangeMemberTables(components, options)
     await withdraw()

@@ -1,7 +1,7 @@
-// Passes the changes that no operator requests through the same guard as an operator's: the held joins and attribute
-// changes (cluster/members/held-changes.ts), and the removals that a running transition needs but did not bring along,
-// because its proposer did not know of the write-off. What is refused is reviewed again after a pause, because each
-// review polls all members.
+// Passes the membership changes that no operator requests through the same guard as an operator's (`change-guard.ts`).
+// There are two kinds: the held joins and attribute changes (cluster/members/held-changes.ts), and the removals that a
+// running transition needs but does not include, because its proposer did not know that the member was written off. A
+// refused change is reviewed again only after a pause, because each review polls all members.
 
 import { isHeard } from '../../../core/membership/proposals.ts'
 import { dueRemovals, pendingRemovals } from '../../../core/removal/replacements.ts'

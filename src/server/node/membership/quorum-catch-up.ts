@@ -1,6 +1,7 @@
-// Ends the time in which a bucket's lower `w` still counts (cluster/buckets/raised-quorums.ts). First every member must
-// have the higher one, so that no further write is acknowledged under the lower. Then every member must sync with all
-// others, which gives the earlier writes all their copies.
+// After a bucket's `w` was raised, decides when its earlier, lower `w` stops counting
+// (cluster/buckets/raised-quorums.ts). First every member must know the higher `w`, so that no further write is
+// acknowledged under the lower one. Then every member must sync with all others, which gives the earlier writes all
+// their copies.
 
 import type { Components } from '../components.ts'
 import type { NodeOptions } from '../options.ts'
@@ -37,7 +38,7 @@ export class QuorumCatchUp {
     if (this.#subject === subject && haveAllSynced(table.names, replies, withinMs)) raisedQuorums.forgetAll()
   }
 
-  /** Changes with the members, and with each further change of a `w`. */
+  /** A fingerprint that changes with the member table, and with each further change of a `w`. */
   get #subject(): string {
     return `${this.#parts.membership.table?.digest} ${this.#parts.raisedQuorums.raises}`
   }

@@ -24,7 +24,7 @@ export class RemovalNotices {
     this.#listeners.push(listener)
   }
 
-  /** Whether a member with a lower name than this one carries out the removals. */
+  /** Whether a member with a lower name than `member` carries out the removals. */
   outranks(member: string): boolean {
     return this.#last !== null && this.#last.from < member && this.#isValid(this.#last)
   }

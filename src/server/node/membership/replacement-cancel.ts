@@ -1,9 +1,10 @@
 // Withdraws a replacement that has not begun to move data.
 //
 // The replacement may be joining through another member at this very moment. So this node first merges the tables of
-// all other ring members, and refuses if one of them has begun. The cancellation is then published by a member whose
-// acknowledgement the replacement would need, which keeps it from being agreed even if it begins meanwhile
-// (core/membership/transitions.ts). A last exchange of tables makes sure that every ring member knows.
+// all other ring members, and refuses if one of them shows that the replacement has begun. The cancellation is then
+// published by a member whose acknowledgement the replacement would need, which keeps the replacement from being agreed
+// even if it begins meanwhile (core/membership/transitions.ts). A last exchange of tables makes sure that every ring
+// member knows.
 
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import type { Proposer } from '../../../core/membership/proposer.ts'
@@ -65,7 +66,10 @@ export function refusalOfCancel(
   return older.length > 0 ? { type: 'upgrade-required', feature: 'cancelling a replacement', members: older } : null
 }
 
-/** A cancellation can do without the member that was to be replaced, and without those that are to be removed. */
+/**
+ * Those of `members` whose answer a cancellation needs: all but the member that was to be replaced, and those that are
+ * to be removed.
+ */
 function neededAmong(members: readonly string[], table: MemberTable, replaced: string): string[] {
   const givenUp = membersGivenUp(table)
   return members.filter((member) => member !== replaced && !givenUp.has(member))

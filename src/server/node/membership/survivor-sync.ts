@@ -1,5 +1,5 @@
-// Makes the remaining replicas sync with each other before a member is removed. A strict write may be on that member and
-// only one other, so without the sync a single lost disk during the removal would take its last copy.
+// Makes the remaining replicas sync with each other before a member is removed. A strict write may be on that member
+// and only one other, so without the sync a single lost disk during the removal would take its last copy.
 
 import type { MemberReport } from '../../../core/removal/obstacles.ts'
 import { sleep } from '../../../support/ports/clock.ts'
@@ -24,7 +24,7 @@ export async function pollAbsence(
   return new Map(await Promise.all(asked.map(async ({ name }) => [name, await replyOf(name)] as const)))
 }
 
-/** For how long none of the members that replied has heard from the absent ones. */
+/** The time since any of the members that replied last heard from one of the absent members. */
 export function silenceIn(replies: ReadonlyMap<string, MemberReport | null>): number {
   return Math.min(...replies.values().map((reply) => reply?.silentMs ?? Infinity))
 }

@@ -15,7 +15,10 @@ const PAUSE_MS = 50
 
 type HintDeps = StorageLayer & ControlPlane
 
-/** Returns no targets unless this node has hints of the bucket. Some may have only hints of other buckets. */
+/**
+ * The targets of all hints on this node, or none if it has no hint of the bucket. So the result can include a target
+ * that has only hints of other buckets.
+ */
 export function hintTargetsHere({ storage: { hints } }: StorageLayer, storedName: string): readonly string[] {
   return hints.holdsBucket(storedName) ? hints.targets() : []
 }

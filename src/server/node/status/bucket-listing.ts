@@ -30,7 +30,10 @@ export function bucketsHeldHere({ storage, buckets, bootstrap }: BucketListingDe
   return { type: 'buckets', names, bootstrapping: bootstrap.isWholeStorage }
 }
 
-/** A member that has lost settings counts as bootstrapping, so that no peer takes its table for intact. */
+/**
+ * The reply to a peer's poll. A member that has lost bucket settings reports itself as bootstrapping, so that no peer
+ * takes its bucket table for intact.
+ */
 export function bucketsForPeer(deps: BucketListingDeps): BucketsReply {
   const held = bucketsHeldHere(deps)
   return deps.buckets.unknownModes.buckets.length > 0 ? { ...held, bootstrapping: true } : held
@@ -84,7 +87,7 @@ export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number, 
   }
 }
 
-/** False also for what remains of a deleted bucket. */
+/** Whether the stored name belongs to an unconfigured bucket. It is false for what remains of a deleted bucket. */
 function isUnconfigured(buckets: ControlPlane['buckets'], stored: string): boolean {
   const { bucket, generation } = parseStoredName(stored)
   return generation >= buckets.generationOf(bucket) && !buckets.configured.has(bucket)

@@ -1,5 +1,5 @@
 // Estimates a bucket's keys and size. Each member reports what it holds and for how many partitions, and the sum is
-// scaled to one copy of the whole ring. A member that cannot report is named, and the others stand in for it.
+// scaled to one copy of the whole ring. A member that cannot report is named, and the estimate uses only the others.
 
 import type { SizeReply } from '../../../support/protocol/status-messages.ts'
 import type { BucketSize } from '../../../support/schemas/status.ts'

@@ -45,7 +45,10 @@ export function* changeFindings(state: ClusterState): Generator<Finding> {
   }
 }
 
-/** `change` lists removals among the leaves. A change waits for a member that leaves, but not for one that it removes. */
+/**
+ * The members that the running change removes. `change.leaving` lists them together with those that leave. They differ
+ * in that the change waits for a member that leaves, but not for an unreachable one that it removes.
+ */
 export function beingRemoved({ change, members }: ClusterState): string[] {
   return (change?.leaving ?? []).filter(
     (name) =>

@@ -1,4 +1,4 @@
-// Reports the settings of this node that can hardly be meant, and that put data or members at stake.
+// Reports the settings of this node that are probably mistakes, and that put data or members at risk.
 
 import { type Finding, finding } from '../../../core/findings.ts'
 import { REASON_CHARS_MAX } from '../../../support/protocol/vitals-messages.ts'
@@ -10,7 +10,7 @@ export function settingFindings({ name, doubtfulSettings = [] }: NodeOptions): F
   )
 }
 
-/** A long path must not make the reply to a peer invalid. */
+/** Cuts a text to the limit of a peer message, so that a long path in it does not make the reply invalid. */
 function bounded(text: string): string {
   return text.length > REASON_CHARS_MAX ? `${text.slice(0, REASON_CHARS_MAX - 1).toWellFormed()}…` : text
 }

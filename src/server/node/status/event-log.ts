@@ -1,9 +1,9 @@
 // The recent events of the cluster as this node saw them, so that an operator who opens the console after an incident
 // can read what happened. The log is in memory and begins when the node starts to serve.
 //
-// Links, members, buckets and repairs announce their changes. Alerts are conditions that only the affected member knows, so the
-// node reads its own vital signs and those of one other member at each check. That costs one request per check, however
-// large the cluster is.
+// Links, members, buckets and repairs announce their changes. Alerts are conditions that only the affected member
+// knows, so the node reads its own vital signs and those of one other member at each check. That costs one request per
+// check, however large the cluster is.
 
 import { textOf } from '../../../core/findings.ts'
 import type { BucketEntry } from '../../../core/membership/bucket-entries.ts'
@@ -17,7 +17,9 @@ import { reportOf } from './overview.ts'
 export const EVENTS_MAX = 200
 /** A busy cluster repairs something every minute, which must not push its failures out of the log. */
 export const REPAIR_EVENTS_MAX = 20
-/** An alert is cleared once its condition has been absent for this long, so that one that flaps cannot flood the log. */
+/**
+ * An alert is cleared once its condition has been absent for this long, so that one that flaps cannot flood the log.
+ */
 const CLEAR_AFTER_MS = 5000
 const NEARLY_FULL = 0.9
 
@@ -117,7 +119,10 @@ export class EventLog {
     }
   }
 
-  /** Texts that differ only in a measurement, such as a clock's offset, are one alert. A setting such as `n=3` counts. */
+  /**
+   * Raises the member's new alerts, and clears those that have ended. Texts that differ only in a measurement, such as
+   * a clock's offset, are one alert. Texts that differ in a setting, such as `n=3`, are separate alerts.
+   */
   #noteAlerts(member: string | null, texts: readonly string[]): void {
     const nowMs = this.#clock.monotonic()
     const keyOf = (text: string): string => text.replace(/(?<![=\d])\d+/g, '')
@@ -149,7 +154,9 @@ function alertsOf(name: string, vitals: Vitals, earlier: Vitals['traffic'] = vit
   return alerts.map((what) => `${name} ${what}.`)
 }
 
-/** Null if only a reservation changed. */
+/**
+ * Describes the change of a bucket for the log. Null if there is nothing to tell, as when only a reservation changed.
+ */
 function bucketChange(before: BucketEntry | undefined, after: BucketEntry): string | null {
   const { settings, generation, revision } = after
   const hasEnded = generation > (before?.generation ?? 0)

@@ -27,7 +27,9 @@ export function hintStatus(
   }
 }
 
-/** Resolves with null if the member does not answer. A member of feature level 0 cannot, and is taken to have no hints. */
+/**
+ * Resolves with null if the member does not answer. A member of feature level 0 cannot, and is taken to have no hints.
+ */
 export async function hintReportOf(
   parts: StorageLayer & ControlPlane,
   options: NodeOptions,

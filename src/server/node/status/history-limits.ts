@@ -1,5 +1,5 @@
-// Reports the limits that a cluster's history only fills, so that none is reached without warning. The source map lists
-// everything that grows with that history.
+// Reports the limits that fill up over a cluster's lifetime and never drain, so that none is reached without warning.
+// `src/README.md` lists everything that grows with a cluster's history.
 
 import { GENERATION_MAX } from '../../../core/bucket-generation.ts'
 import { EPOCH_MAX } from '../../../core/causality/actor.ts'
@@ -16,7 +16,7 @@ const WARNING_SHARE = 4 / 5
 type Tables = Pick<Components, 'buckets' | 'membership'>
 
 export interface HistoryLimit {
-  /** It is public, as a label of the metrics. */
+  /** The limit's name. It is public, as a label of the metrics. */
   readonly name: string
   readonly used: number
   readonly max: number

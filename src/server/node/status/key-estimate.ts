@@ -1,5 +1,5 @@
-// Estimates the number of a bucket's keys in the whole cluster from this node's counters and a small sample of its records.
-// Records are stored in hash order, so the first ones are a random sample.
+// Estimates the number of a bucket's keys in the whole cluster from this node's counters and a small sample of its
+// records. Records are stored in hash order, so the first ones are a random sample.
 
 import { storedNameOf } from '../../../core/bucket-generation.ts'
 import { decodeRecord } from '../../../core/causality/record-encoding.ts'
@@ -16,7 +16,9 @@ const SAMPLE_MAX = 200
 /** The most records that one estimate visits, including those of other buckets. */
 const VISITED_MAX = 4000
 
-/** What this node holds of a bucket, as a primary replica of so many partitions. The counts may be fractions. */
+/**
+ * What this node holds of a bucket, in the `partitions` of which it is a primary replica. The counts may be fractions.
+ */
 interface Held extends KeyEstimate {
   readonly bytes: number
   readonly partitions: number

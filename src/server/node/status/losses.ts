@@ -27,9 +27,12 @@ interface Affected {
   readonly visible: readonly string[]
   /** Whether there are other configured ones. */
   readonly hasHidden: boolean
-  /** Nothing lists the buckets without settings, and one that has lost all its keys has left no trace. */
+  /**
+   * Whether unconfigured buckets may lack keys. They cannot be named, because nothing lists them, and one that has lost
+   * all its keys has left no trace.
+   */
   readonly hasUnconfigured: boolean
-  /** Whether no bucket is spared. */
+  /** Whether every bucket is affected. */
   readonly isAll: boolean
 }
 
@@ -58,7 +61,7 @@ export function lossReport(
     .map(([name]) => name)
   const visible = names.filter(mayName).sort()
   const hasUnconfigured = mayLackKeys('', bucketDefaults(membership))
-  // A deleted bucket is spared too, because a restore of everything would bring it back.
+  // A deleted bucket counts as an unaffected one, because a restore of everything would bring it back.
   const isAll = hasUnconfigured && names.length === buckets.rolledOver.union(new Set(buckets.configured.keys())).size
   const affected: Affected = { visible, hasHidden: visible.length < names.length, hasUnconfigured, isAll }
   const message = `Keys may be lost: ${eventInWords(status)}. ${affectedInWords(affected)}`

@@ -124,7 +124,10 @@ function quorumAdvice(
   return adviceIfConnecting(view, down) ?? `${doubt}${adviceOnDead(down, 'maybe')}`
 }
 
-/** Nobody should be told to remove a member that this node has had no time to reach. */
+/**
+ * The advice to wait, if this node is still connecting to some of these members. The operator must not be told to
+ * remove a member that this node has had no time to reach.
+ */
 function adviceIfConnecting({ self, isConnecting }: View, down: readonly string[]): string | null {
   const connecting = down.filter(isConnecting)
   return connecting.length > 0 ? `${self} is still connecting to ${named(connecting)}, so ask again in a moment.` : null

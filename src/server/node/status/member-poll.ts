@@ -25,7 +25,10 @@ export async function progressOf(
   return pace ? { ...progress, pace } : progress
 }
 
-/** What this node and the reachable members cannot finish for lack of space or of a member, and their experiments. */
+/**
+ * Collects the findings that only each member knows, from this node and the reachable members: the work that it cannot
+ * finish (`stalls.ts`), and the other members' experiments and doubtful settings.
+ */
 export async function pollStalls(
   { links, featureLevels, membership, repairScheduler }: Components,
   budgetMs: number,

@@ -1,8 +1,9 @@
 // Estimates how much memory a node would free by moving values to disk. A node fills its memory before it moves any, so
 // without this figure every node that has values on disk would look nearly full.
 //
-// Sampling the values would be unreliable, because a sample could miss the few records that still hold a large one. So it
-// samples the part of a record that stays in memory, which varies little, and subtracts that from the buckets' exact size.
+// Sampling the values would be unreliable, because a sample could miss the few records that still hold a large one. So
+// the estimate samples the part of a record that stays in memory, which varies little, and subtracts that from the
+// buckets' exact size.
 
 import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { isReferenced, valueLengthOf } from '../../../core/causality/value-ref.ts'

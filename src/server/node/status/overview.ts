@@ -12,7 +12,10 @@ import { poll } from './poll.ts'
 
 const BUDGET_MS = 750
 
-/** Members of releases up to 0.7.0 send no `notReadyCode`, and match these sentences themselves. */
+/**
+ * Maps the text of `notReady` to its code, for members of releases up to 0.7.0, which send no `notReadyCode`. Those
+ * releases match the same sentences in the reports of other members.
+ */
 const OLDER_REASONS: readonly (readonly [RegExp, NotReadyCode])[] = [
   [/^starting$/, 'starting'],
   [/^this node is shutting down$/, 'stopping'],
@@ -21,8 +24,8 @@ const OLDER_REASONS: readonly (readonly [RegExp, NotReadyCode])[] = [
 ]
 
 /**
- * `own` is read after the replies, so that it is the newest part of the report. The report names all buckets, because it
- * needs the `monitor` scope.
+ * `own` is read after the replies, so that it is the newest part of the report. The report names all buckets, because
+ * it needs the `monitor` scope.
  */
 export async function overviewOf(
   components: Components,

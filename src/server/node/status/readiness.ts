@@ -1,5 +1,5 @@
-// The further checks of a node that already serves: whether it is worth sending requests to, and whether a rollout may
-// stop the next node. Each returns the reason why not, or null.
+// The optional checks of `/readyz` for a node that already serves: whether it is worth sending requests to, and whether
+// a rollout may stop the next node. Each returns the reason why the node fails the check, or null.
 
 import { bucketDefaults } from '../../../dynamo/cluster/cluster-view.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
@@ -9,7 +9,10 @@ import { poll } from './poll.ts'
 
 const PROBE_MS = 500
 
-/** In a large cluster two dead members cost a few partitions their quorum on every node, so that is not enough. */
+/**
+ * Fails if this node reaches no majority of the replicas for more than half of the partitions. A few partitions are not
+ * enough: in a large cluster, two dead members cost some partitions their quorum on every node.
+ */
 export function whyNoQuorum({ clusterView, membership, links }: Components): string | null {
   const { ring, self } = clusterView()
   const away = new Set(ring.members.filter((member) => member !== self && !links.reachable(member)))
@@ -57,8 +60,9 @@ export class FirstQuorum {
 }
 
 /**
- * The least incomplete members pass, so that the check never takes all nodes out of service, as it would after a power
- * cut. A membership change does not count, since it involves all nodes.
+ * Fails while this node is rebuilding or resyncing, unless no linked peer is in a better state. That exception keeps
+ * the check from taking all nodes out of service, as it would after a power cut. A membership change does not count,
+ * since it involves all nodes.
  */
 export async function whyIncomplete({ links, bootstrap, resync, buckets }: Components): Promise<string | null> {
   const isRebuilding = bootstrap.isWholeStorage

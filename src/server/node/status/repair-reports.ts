@@ -1,7 +1,7 @@
-// Reports what hinted handoff and anti-entropy have mended, in the log and as events.
+// Reports what hinted handoff and anti-entropy have repaired, in the log and as events.
 //
-// Under a steady load of writes, nearly every sync finds a write that is still on its way, so the reports are limited in
-// rate. A repair that comes too early is not dropped: it is added to the next report of its kind.
+// Under a steady load of writes, nearly every sync finds a write that is still on its way, so the reports are limited
+// in rate. A repair that comes too early is not dropped: it is added to the next report of its kind.
 
 import type { Clock } from '../../../support/ports/clock.ts'
 import type { Logger } from '../../../support/telemetry/log.ts'

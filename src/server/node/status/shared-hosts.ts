@@ -16,7 +16,7 @@ export interface SharedHosts {
 
 type Member = Pick<Identity, 'name' | 'peerAddress'>
 
-/** Nodes on these addresses stand for separate hosts, as those of `quorate dev` do. */
+/** Each node on a loopback address counts as a host of its own, as the nodes of `quorate dev` do. */
 const LOOPBACK = new Set(['127.0.0.1', 'localhost', '[::1]'])
 const HOSTS_NAMED_MAX = 5
 
@@ -29,7 +29,7 @@ export function hostsOf(members: readonly Member[]): ReadonlyMap<string, string>
   return new Map(byHost.values().flatMap((same) => same.map(({ name }) => [name, same[0]?.name ?? name] as const)))
 }
 
-/** The host of each member, although the addresses of those that are `gone` may be outdated. */
+/** Like `hostsOf`, but allows for the addresses of the members in `gone` being outdated. */
 export function hostsDespite(gone: readonly string[], members: readonly Member[]): ReadonlyMap<string, string> {
   const live = members.filter(({ name }) => !gone.includes(name))
   const inUse = new Set(live.map(({ peerAddress }) => peerAddress))
@@ -71,7 +71,9 @@ export function sharedHosts(
   return { partitions, findings }
 }
 
-/** Returns a function that gives the current findings. It computes them again only after a change, and logs new ones. */
+/**
+ * Returns a function that gives the current findings. It computes them again only after a change, and logs new ones.
+ */
 export function watchSharedHosts(
   current: () => Parameters<typeof sharedHosts> | null,
   warn: (warning: string) => void,

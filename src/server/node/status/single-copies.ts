@@ -1,5 +1,5 @@
 // Finds the durable buckets that keep one copy of each key in a cluster that could keep three. `n=1` suits a single
-// machine, and stays as it is when the cluster grows.
+// machine, but a bucket keeps that setting when the cluster grows.
 
 import { type Finding, finding, type MayName } from '../../../core/findings.ts'
 import type { BucketTable } from '../../../core/membership/bucket-entries.ts'

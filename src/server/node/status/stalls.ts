@@ -1,5 +1,5 @@
-// Describes the work that this node cannot finish for lack of space, of a working disk or of a member. The findings go to
-// its log, and to `/v1/cluster` and `/v1/transfers` on every member.
+// Describes the work that this node cannot finish for lack of space, of a working disk or of a member. The findings go
+// to its log, and to `/v1/cluster` and `/v1/transfers` on every member.
 
 import { bucketNameOf } from '../../../core/bucket-generation.ts'
 import { type Finding, finding, type MemberFinding } from '../../../core/findings.ts'
@@ -13,7 +13,7 @@ import type { NodeOptions } from '../options.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 import { waitsOf } from './waits.ts'
 
-/** The most buckets that one member names. */
+/** The most buckets for which a member reports the same kind of stall. */
 const BUCKETS_MAX = 8
 
 const LACKS = {

@@ -8,7 +8,7 @@ import type { CutoverProof } from '../../../dynamo/repair/cutover-proof.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
-/** What the advice adds to the command of a removal, by whether that needs force. */
+/** The words that follow the `remove` command in the advice, by whether the removal needs `--force`. */
 const FORCE = {
   no: '',
   yes: ' with --force, which loses the writes that no other member has',
@@ -58,7 +58,8 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverP
   const removedSuccessors = forCutover.filter((name) => !participants.includes(name))
   const neededRemoved = bootstrap.isActive ? removedMembers.needed : removedSuccessors
   return [
-    // Before it acknowledges, a member syncs with every participant, also with one that has acknowledged.
+    // A member syncs with every participant before it acknowledges the change, even with those that have already
+    // acknowledged it.
     ...wait(change('A membership change'), step === 'streaming' && bootstrap.isActive ? participants : awaited, 'no'),
     ...wait(change('A removal that could lose writes'), neededRemoved, 'yes'),
     ...removedMembers.inConflict.filter((name) => bootstrap.isActive && links.reachable(name)).map(describeConflict),
