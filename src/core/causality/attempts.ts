@@ -1,9 +1,9 @@
 // An attempt is a version that carries the token of an idempotent write. A client that retries through another node
 // creates a second version, and the shared token tells replicas and readers that both are one write. An attempt that is
-// removed leaves a token tombstone behind, unless its token is provisional.
+// removed leaves a token tombstone behind, unless its token is provisional (`provisionalTokenOf`).
 //
-// Invariants: token tombstones are sorted by id, then dot. Forgetting one may keep a duplicate attempt alive, but never
-// removes a version that should survive.
+// Invariants: token tombstones are sorted by id, then dot. Forgetting a token tombstone may keep a duplicate attempt
+// alive, but never removes a version that should survive.
 
 import { compareDots, type Dot, sameDot } from './dot.ts'
 import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
@@ -11,7 +11,7 @@ import { type AttemptToken, isLive, type IdempotencyToken, type Version } from '
 
 /** What remains of a removed attempt. It is used to answer retries and to remove duplicate attempts. */
 export interface TokenTombstone extends IdempotencyToken {
-  /** The attempt's dot, followed by its timestamp and the `replaces` flag of its token. */
+  /** `dot` and `timestamp` are those of the removed attempt, and `replaces` comes from its token. */
   readonly dot: Dot
   readonly timestamp: HybridTime
   readonly replaces: boolean
@@ -23,7 +23,10 @@ export interface TokenTombstone extends IdempotencyToken {
   readonly supersedesDuplicates: boolean
 }
 
-/** A client never uses the id of a fence for two bodies, so a token with such an id needs no hash of the body. */
+/**
+ * The fingerprint of every fenced write. A client never uses the id of a fence for two bodies, so no hash of the body
+ * is needed.
+ */
 const FENCED_FINGERPRINT = 'ffffffff'
 
 /** The token that the attempts of a fenced write share (`core/fence.ts`). */
@@ -32,16 +35,18 @@ export function fencedTokenOf(id: string): IdempotencyToken {
 }
 
 /**
- * The token of the first attempt of a fenced write. It only lets the token tombstone of a retry remove this attempt. It
- * leaves no token tombstone itself, so a write that is not retried costs its key nothing once it is gone.
+ * Returns the *provisional* token that the first attempt of a fenced write carries. Its only purpose is to let the
+ * token tombstone of a retry remove this attempt. It leaves no token tombstone itself, so a write that is never retried
+ * takes no space once it is superseded.
  *
- * Its context timestamp is 0, because the attempt has seen nothing as late as a retry. That of a retry is never 0.
+ * Its context timestamp is 0, because a first attempt has seen nothing as late as its retry. The context timestamp of a
+ * retry is never 0.
  */
 export function provisionalTokenOf({ id, fingerprint }: IdempotencyToken): AttemptToken {
   return { id, fingerprint, contextTimestamp: 0, replaces: false }
 }
 
-/** Whether the key must remember this attempt after it is removed. */
+/** Whether the version leaves a token tombstone when it is removed: it has a token that is not provisional. */
 export function hasLastingToken(version: Version): version is Version & { readonly token: AttemptToken } {
   const { token } = version
   return token !== null && (token.contextTimestamp > 0 || token.fingerprint !== FENCED_FINGERPRINT)
@@ -63,7 +68,7 @@ export function tokenTombstonesOf(
   return latestTombstones(tokenTombstones.sort(compareTokenTombstones), TOKEN_TOMBSTONES_MAX)
 }
 
-/** How long a client may retry an idempotent write. After that the same key names another write. */
+/** How long a client may retry an idempotent write. After that, the same idempotency key names another write. */
 export const IDEMPOTENCY_WINDOW_MS: number = 24 * 3600 * 1000
 
 /**
@@ -86,8 +91,8 @@ export function isSameKey(a: TokenUse, b: TokenUse): boolean {
 }
 
 /**
- * Whether a request made now repeats an earlier use of its key. After a clock step that use may have a timestamp in the
- * future.
+ * Whether a request made now repeats an earlier use of its idempotency key. After a clock step, the earlier use may
+ * have a timestamp in the future.
  */
 export function isRetryOf(request: TokenUse, used: TokenUse): boolean {
   return request.id === used.id && request.timestamp <= tokenExpiry(used)
@@ -117,12 +122,13 @@ export function areDuplicateAttempts(a: Version, b: Version): boolean {
 /**
  * Whether a token tombstone removes this version as a duplicate attempt.
  *
- * An attempt is exempt if its context may have seen the removed attempt or anything later, because the versions that it
- * superseded would be lost with it. Such an attempt repeats a write that its client has seen replaced, so it counts as
- * a new write.
+ * A version is exempt if its context may have seen the removed attempt or anything later, because the versions that it
+ * superseded would be lost with it. An exempt version repeats a write that its client has seen replaced, so it counts
+ * as a new write.
  *
- * No data is lost: everything that an obsolete attempt superseded is older than the removed attempt, and the context of
- * that attempt's successor is not. Timestamps grow along this chain, so it ends at a surviving version.
+ * No data is lost: everything that an obsolete attempt superseded is older than the removed attempt, whereas the write
+ * that replaced the removed attempt has a context that is at least as recent. Context timestamps therefore grow from
+ * one replacement to the next, and the chain ends at a surviving version.
  */
 export function isObsoleteAttempt(version: Version, tokenTombstones: readonly TokenTombstone[]): boolean {
   const used = tokenUseOf(version)
@@ -134,8 +140,8 @@ export function isObsoleteAttempt(version: Version, tokenTombstones: readonly To
 }
 
 /**
- * Whether the version is a touch of a write of which `seen` has an attempt. A touch has no token, but the attempt that
- * it replaced has left a token tombstone in `held`.
+ * Whether the version is a touch of an idempotent write that also has an attempt in `seen`. A touch has no token, so
+ * the write is identified by the token tombstone that the touched attempt has left in `held`.
  */
 export function isTouchOfAttempt(
   { touch }: Version,

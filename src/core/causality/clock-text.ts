@@ -15,11 +15,13 @@ export interface ActorName {
   readonly number: number
 }
 
-/** Spells the clock and the dots of one answer, with one label for each actor. */
+/** Formats the vector clock and the dots of one response, with one label for each actor. */
 export class ClockText {
   readonly #labels = new Map<Actor, string>()
 
-  /** `actors` are all those of the answer, without duplicates, and `names` are the known ones among them. */
+  /**
+   * `actors` lists every actor in the response, without duplicates. `names` covers the actors whose names are known.
+   */
   constructor(actors: readonly Actor[], names: readonly ActorName[]) {
     const byLabel = Map.groupBy(names, ({ member, number }) => (number === 1 ? member : `${member}#${number}`))
     for (const [label, group] of byLabel) {

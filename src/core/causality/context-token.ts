@@ -26,15 +26,18 @@ export interface CausalContext {
   readonly tokenTombstones: readonly TokenTombstone[]
   /** The generation of the bucket that the context comes from; absent for generation 0. */
   readonly generation?: number
-  /** Whether a removal leaves this element or field alone. It is not sealed: see `support/narrowed-context.ts`. */
+  /**
+   * Whether a delete with this context keeps the named element or field. This function is not part of the sealed token;
+   * see `support/narrowed-context.ts`.
+   */
   readonly spares?: (name: string) => boolean
 }
 
 export const EMPTY_CONTEXT: CausalContext = { seen: DotSet.empty(), timestamp: 0, tokenTombstones: [] }
 
 /**
- * A context carries the tokens of the versions seen, and adds those of superseded writes up to this total. Each takes
- * about 30 characters.
+ * The limit on a context's token tombstones. A context carries those of the versions seen, and adds those of superseded
+ * writes up to this total. Each takes about 30 characters.
  */
 export const CONTEXT_TOMBSTONES_MAX = 32
 
@@ -52,7 +55,10 @@ export function tombstonesToCarry(
 /** Longest token in characters. */
 export const CONTEXT_TOKEN_MAX = 4096
 
-/** A multiple of four, like the payload's length, so a token is canonical base64url by construction. */
+/**
+ * The length of a seal. Like the payload's length it is a multiple of four, so a token is canonical base64url by
+ * construction.
+ */
 export const SEAL_CHARS = 12
 
 /** A keyed hash, as `SEAL_CHARS` base64url characters, over the cluster, bucket, key and payload (as text). */

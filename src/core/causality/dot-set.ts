@@ -67,7 +67,7 @@ export class DotSet {
     return this.#retired
   }
 
-  /** A copy without the retired actors. */
+  /** The set without its retired actors. Returns this set itself if it has none. */
   open(): DotSet {
     if (this.#retired === NONE_RETIRED) return this
     return new DotSet(this.#actors, this.#ends, this.#bounds.slice(), NONE_RETIRED, true)

@@ -1,10 +1,11 @@
-// An expired version is purged only once every primary replica has reported that it has seen it, which cannot happen while
-// one of them is down. Its value can be freed earlier: a node replaces the version with an *expiry marker*, which has the
-// same dot, timestamp, token and touch, but no value. Merges and digests look only at those fields, so they treat the two
-// alike, and a marker loses to a later touch just as its version would.
+// An expired version is purged only once every primary replica has reported that it has seen the version, which cannot
+// happen while a replica is down. The value can be freed earlier: a node replaces the version with an *expiry marker*,
+// which has the same dot, timestamp, token and touch, but no value. Merges and digests look only at those fields, so
+// they treat the two alike, and a marker loses to a later touch just as its version would.
 //
-// Invariant: a marker is never live, even if the clocks step back. Its `expiresAtMs` is therefore 0, and its bytes begin
-// with the real expiry, which decides when it may be purged. A node of feature level 1 sees an ordinary expired version.
+// Invariant: a marker is never live, even if the clocks step back. Its `expiresAtMs` is therefore 0, and its bytes
+// begin with the real expiry, which decides when it may be purged. A node of feature level 1 sees an ordinary expired
+// version.
 
 import { ByteReader, ByteWriter } from '../bytes.ts'
 import type { Content, Version } from './version.ts'

@@ -19,7 +19,7 @@ export function msFromHybrid(time: HybridTime): number {
   return Math.floor(time / UNITS_PER_MS)
 }
 
-/** Microseconds since the epoch, rounded down. Two events of one clock never have the same. */
+/** Microseconds since the epoch, rounded down. Two events of one clock never get the same value. */
 export function microsFromHybrid(time: HybridTime): number {
   return msFromHybrid(time) * 1000 + Math.floor(((time % UNITS_PER_MS) * 1000) / UNITS_PER_MS)
 }
@@ -42,8 +42,8 @@ export class HybridClock {
   #latestWallMs = 0
 
   /**
-   * When the wall clock goes back by more than `stepMs`, hybrid time restarts from it. Otherwise a clock that was far
-   * ahead for a moment would go on expiring values early and issuing timestamps that replicas refuse.
+   * When the wall clock goes back by more than `stepMs`, hybrid time restarts from the wall clock. Otherwise a clock
+   * that was far ahead for a moment would go on expiring values early and issuing timestamps that replicas refuse.
    */
   constructor(stepMs: number = Infinity) {
     this.#stepMs = stepMs

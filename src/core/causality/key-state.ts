@@ -6,9 +6,9 @@
 // merge holds both as siblings. A third client reads them and writes a:2, with `seen` = {a:1, a:2, b:1}. That state has
 // seen both siblings and holds neither, so a merge with it leaves only a:2.
 //
-// Invariant: if `seen` has a write of this key, it also has every write that this one superseded, and `versions` are the
-// seen writes that nothing has superseded. The union of two such states preserves this, and every merge below is that
-// union.
+// Invariant: if `seen` has a write of this key, it also has every write that this one superseded, and `versions` are
+// the seen writes that nothing has superseded. The union of two such states preserves this, and every merge below is
+// that union.
 
 import { ByteReader, ByteWriter, MalformedBytes, type Split } from '../bytes.ts'
 import { type TokenTombstone, tokenTombstonesOf, isObsoleteAttempt, uniteTokenTombstones } from './attempts.ts'
@@ -31,7 +31,7 @@ export interface KeyState {
   readonly tokenTombstones: readonly TokenTombstone[]
 }
 
-/** Anything that can say whether it has seen a dot. */
+/** The dots that one side of a merge has seen, as a membership test. */
 export interface Knowledge {
   has(dot: Version['dot']): boolean
 }

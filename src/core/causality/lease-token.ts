@@ -1,5 +1,6 @@
-// A lease, and the opaque token in which its holder keeps it. The token has everything that the lease write needs, so
-// any node can coordinate that write, even if the lease owner is down. Like a context, it is sealed to one cluster and key.
+// A lease is the right of one caller to compute a missing or expired value of a cache. Its holder keeps it as an opaque
+// token. The token has everything that the lease write needs, so any node can coordinate that write, even if the lease
+// owner is down. Like a context, the token is sealed to one cluster and key.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { SEAL_CHARS, type Sealer } from './context-token.ts'
@@ -9,7 +10,9 @@ export interface Lease {
   /** Identifies this holder to the lease owner. */
   readonly id: number
   readonly generation: number
-  /** The greatest timestamp that a primary replica held for the key at the grant, or 0. A later version voids the lease. */
+  /**
+   * The greatest timestamp that a primary replica held for the key at the grant, or 0. A later version voids the lease.
+   */
   readonly leaseTimestamp: HybridTime
   /** The timestamp that the holder's write gets; see `coordinator/write/lease-write.ts`. */
   readonly writeTimestamp: HybridTime

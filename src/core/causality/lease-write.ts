@@ -1,6 +1,6 @@
 // A lease write stores the result that a lease holder has computed: a value, or a negative entry ("does not exist"). A
-// negative entry is a tombstone with an expiry. A value carries the two durations that early refresh needs. On disk and
-// on the wire they are its last metadata entry.
+// negative entry is a tombstone with an expiry. A value carries the two durations that early refresh needs: how long it
+// took to compute, and its TTL. On disk and on the wire they are the value's last metadata entry.
 
 import type { Version, LeaseWrite } from './version.ts'
 

@@ -1,6 +1,7 @@
-// What a bucket's `conflict` setting means to replicas, repair and coordinators. Each mode has one policy, which answers
-// the questions that concern all modes: how versions merge, when they may be purged, and which code serves a request.
-// A rule for particular modes, such as the majority that a listing of atomic keys needs, compares the mode's name.
+// What a bucket's `conflict` setting means to replicas, repair and coordinators. Each mode has one policy, which
+// answers the questions that concern all modes: how versions merge, when they may be purged, and which code serves a
+// request. A rule that concerns only some modes, such as the majority that a listing of atomic keys needs, is not in
+// the policy. Its code tests the mode's name instead.
 
 import type { DotSet } from './dot-set.ts'
 import { compareByTimestamp, type Version } from './version.ts'
@@ -13,11 +14,14 @@ export interface MergePolicy {
   readonly rule: 'siblings' | 'lww'
   /** Whether `arriving`, whose writer had seen `seen`, replaces `held`. */
   readonly overwrites: (arriving: Version, seen: DotSet, held: Version) => boolean
-  /** Whether a record keeps only its greatest timestamp, so that a version can lose to a write that never saw it. */
+  /**
+   * Whether a record keeps only the version with the greatest timestamp. A version can then lose to a write that never
+   * saw it.
+   */
   readonly ordersByTimestamp: boolean
   /**
-   * Whether a purge must wait until this replica has pulled the others' records, because a concurrent version on any one
-   * of them could bring the purged value back.
+   * Whether a purge must wait until this replica has pulled the others' records, because a concurrent version on any
+   * one of them could bring the purged value back.
    */
   readonly purgesAfterPull: boolean
   /** The part of the coordinator that serves the bucket's requests (`node/dispatch.ts`). */

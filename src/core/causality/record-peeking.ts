@@ -1,6 +1,7 @@
-// Reads what repair's scans need from a stored record, without decoding it. That is possible for a record that is nothing
-// but one version. Most are steady records, but an idempotency token, metadata or an uncommon content type keeps one in
-// the general form for life. It then begins like this:
+// Reads the dot or the expiry of a stored record without decoding it, for the scans that repair runs. That is possible
+// for a record that has one version and nothing else. Most of these records have the steady form (`steady-record.ts`).
+// A version with an idempotency token, metadata or an uncommon content type always has the general form, in which the
+// record begins like this:
 //
 //   flags u8 | 1 | actor 8 bytes | 1 | version flags u8 | 0 | counter varint | timestamp varint | [expiry varint]
 

@@ -50,10 +50,10 @@ export function unstrip(record: KeyRecord, clock: DotSet): KeyRecord {
 }
 
 /**
- * Tombstone GC. Removes the versions that `isPurgeable` selects (tombstones and long-expired versions) once `stable`, the
- * intersection of the primary replicas' clocks, covers the record's whole context. From then on no replica can mistake
- * a superseded version for a new one. A duplicate attempt has its own dot and can still arrive, so a token tombstone
- * stays behind.
+ * Tombstone GC. Removes the versions that `isPurgeable` selects (tombstones and long-expired versions) once `stable`,
+ * the intersection of the primary replicas' clocks, covers the record's whole context. From then on no replica can
+ * mistake a superseded version for a new one. A duplicate attempt has its own dot and can still arrive, so a token
+ * tombstone stays behind.
  *
  * Returns the same object if there is nothing to purge.
  */

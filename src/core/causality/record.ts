@@ -1,21 +1,27 @@
-// A record is one key as a primary replica stores it. A key state has all the dots that were seen for its key, but a
-// record need not: the partition clock K, which is the set of all dots that the replica has received, has nearly all of
-// them. So a record keeps only what K does not say:
-// - Its versions, S.
-// - Its past: the dots of the key's history that K lacks.
-// - Its span: for each actor, the highest counter in the key's history. A record is *stripped* if the dots of its
-//   versions imply the span.
+// A record is what a primary replica stores for one key.
 //
-// A client gets the key's seen dots as its context: seen = (K, cut off at the span) ∪ past. Cutting K off keeps the
-// context small.
+// Replicas exchange key states (`key-state.ts`), which list every dot that was seen for the key. Storing that list with
+// each key would waste space, because the partition clock K, the set of all dots that the replica has received for the
+// partition, has nearly all of those dots already. So a record stores only what K cannot supply:
+// - Its versions, S: the values and tombstones that nothing has superseded.
+// - Its *past*: the dots in the key's history that K lacks, because this replica has not received those writes. If one
+//   of them arrives late, the past shows that it is already superseded.
+// - Its *span*: for each actor, the highest counter in the key's history. A *stripped* record stores no span, and uses
+//   the dots of its versions instead.
+//
+// The key's seen dots, which a client gets as its context, are rebuilt from the record and K:
+//
+//   seen = (K, clipped to the span) ∪ past ∪ dots(S)
+//
+// Clipping keeps the context small. It leaves out the actors that are not in the span, and all counters above the span.
 //
 // For example, let K be a:1-9, and let this key have been written at a:3 and overwritten at a:7. The record holds the
-// version a:7. Its span is a:7 too, so it is stripped, and its context is a:1-7. That includes dots of other keys, such
-// as a:4, which is harmless: a dot names one write of one key, so it can supersede nothing else. If a write arrives that
-// has also seen b:2, which K lacks, b:2 goes into the past.
+// version a:7. Its span is a:7 too, so it is stripped, and its context is a:1-7. The context includes dots of other
+// keys, such as a:4. That is harmless: a dot names one write of one key, so it matches no version of this key. If a
+// write arrives whose client had also seen b:2, which K lacks, b:2 goes into the past.
 //
-// Invariants: dots(S) ⊆ K, and past ∩ K = ∅. The second is restored lazily, whenever the record is touched, since K
-// only grows.
+// Invariants: dots(S) ⊆ K, and past ∩ K = ∅. K can grow to include dots of the past, so the second invariant is
+// restored lazily, when the record is next merged or stripped (`record-pruning.ts`).
 
 import { sameDot, type Dot, type Actor } from './dot.ts'
 import { DotSet } from './dot-set.ts'
@@ -33,15 +39,17 @@ import {
 import { type Conflict, holds, mergeVersions, type KeyState, type Knowledge } from './key-state.ts'
 
 export interface KeyRecord {
-  /** In dot order. */
+  /** The versions that nothing has superseded, in dot order. */
   readonly versions: readonly Version[]
+  /** The dots in the key's history that the partition clock lacks. */
   readonly past: DotSet
-  /** Null if the record is stripped. The span is then that of the versions' own dots. */
+  /** The highest counter of each actor in the key's history. Null if the record is stripped; see `spanOf`. */
   readonly span: Span | null
+  /** What remains of the key's removed idempotent writes (`attempts.ts`). */
   readonly tokenTombstones: readonly TokenTombstone[]
 }
 
-// Records are immutable, so they can share this.
+// The empty past. Records are immutable, so they can all share one instance.
 export const NO_DOTS: DotSet = DotSet.empty()
 
 export const EMPTY_RECORD: KeyRecord = { versions: [], past: NO_DOTS, span: null, tokenTombstones: NO_TOKEN_TOMBSTONES }
@@ -51,6 +59,7 @@ export function isEmptyRecord(record: KeyRecord): boolean {
   return record.versions.length === 0 && record.past.isEmpty && record.tokenTombstones.length === 0
 }
 
+/** The record's span: the stored one, or the dots of its versions if it is stripped. */
 export function spanOf(record: KeyRecord): Span {
   return record.span ?? versionSpan(record.versions)
 }
@@ -66,7 +75,7 @@ export function contextFromClock(record: KeyRecord, clock: DotSet): DotSet {
   return clock.clip(spanOf(record))
 }
 
-/** The clock up to the record's span, together with its past and the dots of its versions. */
+/** The dots seen for this key: the clock clipped to the span, the past, and the dots of the versions. */
 export function contextOf(record: KeyRecord, clock: DotSet): DotSet {
   const context = contextFromClock(record, clock)
   if (!record.past.isEmpty) context.addAll(record.past)
@@ -83,22 +92,29 @@ export function knows(record: KeyRecord, clock: DotSet, dot: Dot): boolean {
   return clock.has(dot) || record.past.has(dot) || holds(record.versions, dot)
 }
 
+/** The result of merging an arriving key state into a record. */
 export interface Merged {
-  /** Null when nothing is left to keep. */
+  /** The record after the merge. Null if nothing is left to keep. */
   readonly record: KeyRecord | null
-  /** Dots to add to the clock and persist with the record: those of the arriving versions, never the whole `seen`. */
+  /**
+   * The dots of the arriving versions that the clock lacks. The caller adds them to the clock and persists them with
+   * the record. The rest of `seen` must not be added: it may name writes that this replica has not received.
+   */
   readonly received: readonly Dot[]
   /** Whether any arriving version was new to this replica. */
   readonly stored: boolean
-  /** Arriving versions that are not in the result because they were already superseded here. */
+  /** The dots of the arriving versions that are not in the result, because something here supersedes them. */
   readonly refused: readonly Dot[]
+  /** Whether the record or the clock changes. */
   readonly changed: boolean
 }
 
 /**
- * Merges a key state into a replica's record. `clock` is K before the merge and is not modified: the caller adds
- * `received` to it in the same WAL entry. In a full anti-entropy sync, `alsoSuperseded` is the sender's partition
- * clock: a version that it covers and that the key state does not hold was superseded at the sender.
+ * Merges an arriving key state into a replica's record, which is undefined if the replica has none for the key. `clock`
+ * is K before the merge and is not modified: the caller adds `received` to it in the WAL entry that stores the record.
+ *
+ * `alsoSuperseded` is the sender's partition clock, and is given in a full anti-entropy sync. If that clock has the dot
+ * of a version that the key state does not hold, the version was superseded at the sender.
  */
 export function mergeIntoRecord(
   record: KeyRecord | undefined,
@@ -118,9 +134,11 @@ export function mergeIntoRecord(
  * Fast path for the common case: one new version creates the key or supersedes its only version, and no token
  * tombstone is involved. Returns null in every other case.
  *
- * The result equals that of `mergeAny`. The arriving version is unknown here, so it survives (in `lww`, as the greater
- * one). The sender has seen the held version, so that one does not. No token tombstone arises. A version remains and a
- * dot was received, so the record is kept and has changed.
+ * The result equals that of `mergeAny`, for these reasons:
+ * - This replica has not seen the arriving version, so that version survives.
+ * - The held version is dropped, because the sender has seen it or, in `lww`, because the arriving version is greater.
+ * - The held version has no token or only a provisional one, so it leaves no token tombstone.
+ * - A version remains and a dot was received, so the record is kept and has changed.
  */
 export function mergeOverwrite(mine: KeyRecord, clock: DotSet, keyState: KeyState, conflict: Conflict): Merged | null {
   const [version] = keyState.versions
@@ -154,10 +172,13 @@ export function mergeAny(
   alsoSuperseded: DotSet | undefined,
 ): Merged {
   const mine = record ?? EMPTY_RECORD
-  // A version superseded here within the idempotency window has left a token tombstone in the record. Without a record,
-  // a version that the clock covers is either old or its record was lost, and this replica trusts the clock.
-  // In `lww` the timestamp decides only among versions that neither side has dropped: a dropped one lost to a greater
-  // one, which may have been purged since.
+  // A version is *dropped* here if this replica has seen its dot and no longer holds it. Dropped versions are left out
+  // of the merge in two cases:
+  // - The key has no record. An attempt that was superseded here within the idempotency window would have left a record
+  //   with a token tombstone. So a version that the clock covers is either old, or its record was lost. This replica
+  //   trusts its clock, and treats the version as old.
+  // - The mode is `lww`. Timestamps may decide only among versions that neither side has dropped, because a dropped
+  //   version has lost to a greater one, which may have been purged since.
   const ignoresDropped = record === undefined || MERGE_POLICIES[conflict].ordersByTimestamp
   const arriving = ignoresDropped ? notDroppedHere(keyState.versions, mine, clock) : keyState.versions
   const areAllDropped = arriving.length === 0 && keyState.versions.length > 0
@@ -166,10 +187,11 @@ export function mergeAny(
     const survivors = survivorsOf(mine, clock, arriving, keyState, conflict, alsoSuperseded)
     return mergedFrom(survivors, record, clock, keyState)
   }
-  // Create no token tombstone or stub record, which would spread the trust in this clock to other replicas.
+  // Store nothing, in case the record was lost and the clock misleads. A token tombstone, or a record without versions,
+  // would tell other replicas that the arriving versions are superseded.
   if (record === undefined) return refusedAll(keyState)
-  // Only `lww` gets here. The peer may have dropped what this replica holds, too. Both then keep theirs until
-  // `ReplicaSync.reconcile` picks one.
+  // Only `lww` gets here. This replica has dropped the sender's version, and the sender may have dropped this
+  // replica's. Each side then keeps its own version until `ReplicaSync.reconcile` picks one.
   return mergedFrom(ownVersionsOf(record, keyState), record, clock, keyState)
 }
 
@@ -181,7 +203,9 @@ function notDroppedHere(versions: readonly Version[], mine: KeyRecord, clock: Do
   return versions.filter(({ dot }) => !knows(mine, clock, dot) || holds(mine.versions, dot))
 }
 
-/** Applies the merge rule to the record's versions and to `arriving`, which are among those of `keyState`. */
+/**
+ * Applies the merge rule (`mergeVersions`) to the record's versions and `arriving`, a subset of `keyState.versions`.
+ */
 function survivorsOf(
   mine: KeyRecord,
   clock: DotSet,
@@ -203,14 +227,14 @@ function survivorsOf(
   return mergeVersions(held, mineKnows, arriving, theirsKnow, tokenTombstones, conflict)
 }
 
-/** Keeps the record's versions. Those of the key state leave only their token tombstones. */
+/** Keeps the record's versions and discards the arriving ones, of which only token tombstones remain. */
 function ownVersionsOf(mine: KeyRecord, keyState: KeyState): Survivors {
   const known = uniteTokenTombstones(mine.tokenTombstones, keyState.tokenTombstones)
   const tokenTombstones = uniteTokenTombstones(known, tokenTombstonesOf(keyState.versions, false))
   return { versions: mine.versions, tokenTombstones }
 }
 
-/** Builds the record around the survivors, and says what became of each arriving version. */
+/** Builds the new record from the survivors, and reports which arriving versions were received and which refused. */
 function mergedFrom(
   { versions, tokenTombstones }: Survivors,
   record: KeyRecord | undefined,
@@ -240,7 +264,7 @@ function refusedAll({ versions }: KeyState): Merged {
   return { record: null, received: [], stored: false, refused: versions.map(({ dot }) => dot), changed: false }
 }
 
-/** (past ∪ seen) ∖ K, where K includes the dots received in this merge. */
+/** The past after a merge: (past ∪ seen) ∖ K, where K includes the dots received in this merge. */
 function pastAfter(past: DotSet, seen: DotSet, clock: DotSet, received: readonly Dot[]): DotSet {
   const [dot] = received
   // The dots of a context have nearly always reached this replica already.
@@ -251,7 +275,10 @@ function pastAfter(past: DotSet, seen: DotSet, clock: DotSet, received: readonly
   return rest
 }
 
-/** Returns null if the versions' own dots imply the span, as when one actor overwrites a key repeatedly. */
+/**
+ * The span after a merge: the old span, raised to the highest counters in `seen`, without the retired actors. Returns
+ * null if the versions' own dots imply it, as when one actor overwrites a key repeatedly.
+ */
 function spanAfter(mine: KeyRecord, seen: DotSet, versions: readonly Version[], clock: DotSet): Span | null {
   const span = spanOf(mine).raised(seen.tops()).beyond(clock.retired)
   for (let i = 0; i < span.actors.length; i++) {

@@ -1,6 +1,6 @@
 // The compact encoding of a steady record, which most keys have: a single version without a token, whose history is
-// covered by the partition clock. It stores a dot, a timestamp, an optional expiry and the value, with about 18 bytes of
-// overhead. A record uses this form whenever it can, and the first byte distinguishes it from the general form.
+// covered by the partition clock. It stores a dot, a timestamp, an optional expiry and the value, with about 18 bytes
+// of overhead. A record uses this form whenever it can, and the first byte distinguishes it from the general form.
 //
 //   flags u8 | actor 8 bytes | counter varint | timestamp 7 bytes LE
 //   | [expiry in ms after the timestamp, varint] | [content type u8 | value or reference]

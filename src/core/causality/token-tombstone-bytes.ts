@@ -1,6 +1,7 @@
 // The encoding of a list of token tombstones. A key that takes many idempotent writes has up to a thousand, and each
 // write decodes its record several times and encodes it again. So the long lists that were encoded last are remembered
-// with their bytes. Decoding one of them is a comparison, and encoding its successor copies what the two share.
+// with their bytes. Decoding a remembered list takes only a comparison of bytes, and encoding a list derived from one
+// copies the entries that both share.
 
 import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { type ActorList, placeOf, sameActors } from './actor-list.ts'
@@ -15,7 +16,7 @@ interface EncodedList {
   readonly sizes: Uint8Array
 }
 
-/** Longer than the list of a context. */
+/** A list is remembered from this length on, which the list in a context does not reach. */
 const LONG_LIST = 64
 const RECENT_MAX = 16
 /** Latest first. */
@@ -69,7 +70,10 @@ function encodeAfter(earlier: EncodedList, tokens: readonly TokenTombstone[], ac
   return { tokens, actors: [...actors], bytes: Buffer.from(scratch.finish()), sizes }
 }
 
-/** An index that is shifted past the end of the actor table marks an entry without `supersedesDuplicates`. */
+/**
+ * The actor's index also encodes `supersedesDuplicates`: if the flag is false, the index is shifted past the end of the
+ * actor table.
+ */
 function encodeEntry(writer: ByteWriter, token: TokenTombstone, actors: ActorList): void {
   const { id, fingerprint, dot, timestamp, replaces, supersedesDuplicates } = token
   writer.hex(id, 8)

@@ -14,7 +14,7 @@ export function asWritten(versions: readonly Version[]): readonly Version[] {
   return versions.map((version) => ({ ...version, dot: originOf(version) }))
 }
 
-/** The version that gives `held` a new expiry. It follows `held` even if the clock has stepped back since. */
+/** Returns the touch that gives `held` a new expiry. It sorts after `held` even if the clock has stepped back since. */
 export function touched(held: Version, dot: Dot, time: HybridTime, expiresAtMs: number | null): Version {
   const touch = { origin: originOf(held), time: Math.max(time, (held.touch?.time ?? 0) + 1) }
   return { dot, timestamp: held.timestamp, expiresAtMs, token: null, content: held.content, touch }

@@ -2,10 +2,10 @@
 // and timestamps, so they treat both alike.
 //
 // A reference to `NO_FILE` stands for a value that its sender could not read. It keeps the version's place in the key's
-// history, because a replica that left the version out would seem to have deleted it. Its checksum identifies an intact
-// copy.
+// history, because a replica that left the version out would seem to have deleted it. The reference keeps the value's
+// checksum, by which an intact copy is recognized.
 //
-// Invariant: no other reference leaves its node.
+// Invariant: only references to `NO_FILE` are sent to other nodes.
 
 import { QuorateError } from '../../errors.ts'
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
@@ -35,8 +35,9 @@ export class ReferencedContent implements Content {
   }
 
   /**
-   * Callers load a value before they use it. That is no invariant: a peer can send a lost value for any bucket, and a
-   * node that has lost a bucket's settings may have moved values to disk that the bucket needs in memory.
+   * Always throws, because callers must load a value before they use it. The error is not a broken invariant, since it
+   * can also occur without a bug: a peer can send a lost value for any bucket, and a node that has lost a bucket's
+   * settings may have moved values to disk that the bucket needs in memory.
    */
   get bytes(): never {
     if (this.ref.file === NO_FILE)
@@ -49,7 +50,7 @@ export function refOf({ content }: Version): ValueRef | null {
   return content instanceof ReferencedContent ? content.ref : null
 }
 
-/** Whether the value is not in memory. Outside a replica, that means that it is lost. */
+/** Whether the value is not in memory. Outside a replica, a referenced value is always a lost one. */
 export function isReferenced({ content }: Version): boolean {
   return content instanceof ReferencedContent
 }

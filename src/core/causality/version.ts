@@ -22,14 +22,17 @@ export interface AttemptToken extends IdempotencyToken {
 
 export interface Content {
   readonly contentType: string
-  /** (lower-case name without prefix, value), in the order given. */
+  /**
+   * The metadata as (name, value) pairs, in the order given. A client's names are in lower case, without the header
+   * prefix.
+   */
   readonly meta: readonly (readonly [string, string])[]
   readonly bytes: Uint8Array
 }
 
 export const NO_META: Content['meta'] = []
 
-/** See `touch.ts`. */
+/** Marks a version that only gives an earlier write a new expiry (`touch.ts`). */
 export interface Touch {
   /** The dot of the PUT that wrote the value. */
   readonly origin: Dot
@@ -37,7 +40,7 @@ export interface Touch {
   readonly time: HybridTime
 }
 
-/** See `lease-write.ts`. */
+/** Marks a value that a lease holder computed (`lease-write.ts`). */
 export interface LeaseWrite {
   /** The time from the grant of the lease until the write. */
   readonly computeMs: number

@@ -1,8 +1,8 @@
 // The Merkle tree of one (partition, n). It shows two replicas in which leaves (subranges of the hash space) they
 // differ. The digest of a key is a hash of the key and the dots of its versions (`key-digest.ts`).
 //
-// Invariant: a node's digest is the sum, in two 32-bit words, of the digests of all keys below it, whatever the order of
-// insertions and removals.
+// Invariant: a node's digest is the sum, in two 32-bit words, of the digests of all keys below it, whatever the order
+// of insertions and removals.
 //
 //   level 0                [ root ]
 //   level 1      [ 0 ] [ 1 ]  …   [ 15 ]            16 children each
@@ -57,15 +57,17 @@ export class MerkleTree {
     this.#words = null
   }
 
-  /** Replaces the digest of a key's permanent values, which are those without an expiry. Null means that it has none. */
+  /**
+   * Replaces the digest of a key's permanent values, which are those without an expiry. Null means that it has none.
+   */
   updatePermanent(before: Hash64 | null, after: Hash64 | null): void {
     this.#permanentHigh = (this.#permanentHigh + (after?.hi ?? 0) - (before?.hi ?? 0)) | 0
     this.#permanentLow = (this.#permanentLow + (after?.lo ?? 0) - (before?.lo ?? 0)) | 0
   }
 
   /**
-   * The digest of all permanent values. Its bits are inverted, so that it does not match the full root of a replica that
-   * has lost everything else.
+   * The digest of all permanent values. Its bits are inverted, so that it does not match the full root of a replica
+   * that has lost everything else.
    */
   get permanentRoot(): Hash64 {
     return { hi: ~this.#permanentHigh >>> 0, lo: ~this.#permanentLow >>> 0 }

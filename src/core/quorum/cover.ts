@@ -7,6 +7,7 @@ import { partitionId } from '../ring/partition.ts'
 import type { Primaries, Ring } from '../ring/ring.ts'
 import { effectiveQuorum } from './level.ts'
 
+/** Whether the members other than `absent` are a cover of the bucket. */
 export function isCoverWithout(ring: Ring, { n, w, conflict }: BucketSettings, absent: readonly string[]): boolean {
   if (!hasMajorities(ring, n, absent)) return false
   return conflict === 'atomic' || replicaSets(ring, n).every((set) => overlaps(set, w, absent))
@@ -17,7 +18,10 @@ export function hasMajorities(ring: Ring, n: number, absent: readonly string[]):
   return replicaSets(ring, n).every((set) => 2 * countIn(set, absent) < set.length)
 }
 
-/** Less than a cover, but enough to see every acknowledged write that went to primary replicas. */
+/**
+ * Whether the members other than `absent` overlap every write quorum among the replicas that serve reads. That is
+ * weaker than a cover, but enough to see every acknowledged write that went to primary replicas.
+ */
 export function readersOverlapWrites(ring: Ring, { n, w }: BucketSettings, absent: readonly string[]): boolean {
   return partitionsOf(ring, n).every(({ readers }) => overlaps(readers, w, absent))
 }
@@ -38,7 +42,10 @@ function partitionsOf(ring: Ring, n: number): Primaries[] {
   return Array.from({ length: ring.partitions }, (_, partition) => ring.quorumsOf(partitionId(partition, n)))
 }
 
-/** Those of `members` that, together with others of them, can be all the primary replicas that acknowledge a write. */
+/**
+ * Returns each of `members` that may hold a write which no other node has: it is a primary replica of a partition in
+ * which `members` alone can meet W.
+ */
 export function holdersOfOnlyCopies(
   ring: Ring,
   buckets: readonly BucketSettings[],

@@ -22,7 +22,10 @@ export function effectiveQuorum(level: Level, n: number): number {
   return resolved === 'bad-quorum' ? n : resolved
 }
 
-/** A level that asks for no more than either of these, also in a cluster with fewer members than `n`. It prefers `a`. */
+/**
+ * Returns a level that needs no more replicas than `a` or `b`, at every effective N up to `n`. Returns `a` if both
+ * qualify.
+ */
 export function lowerLevel(a: Level, b: Level, n: number): Level {
   const sizes = Array.from({ length: n }, (_, i) => i + 1)
   if (sizes.every((size) => effectiveQuorum(a, size) <= effectiveQuorum(b, size))) return a

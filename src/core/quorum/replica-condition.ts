@@ -1,6 +1,9 @@
-// What the answer of a replica in a failed round says about that replica.
+// Classifies a replica by the answer that it gave in a failed round.
 
-/** A `silent` replica is connected, but has not answered. An `unsettled` one has other members or bucket settings. */
+/**
+ * A `silent` replica is connected, but has not answered. An `unsettled` replica disagrees with the coordinator about
+ * the members or the bucket's settings.
+ */
 export type ReplicaCondition = 'up' | 'unreachable' | 'silent' | 'rebuilding' | 'not-serving' | 'full' | 'unsettled'
 
 const CONDITIONS: ReadonlyMap<string, ReplicaCondition> = new Map([

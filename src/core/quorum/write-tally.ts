@@ -26,6 +26,7 @@ export interface WriteParams {
 export interface PendingPrimaries {
   /** The replicas that serve reads. `required` and the reported counts refer to them. */
   readonly readers: readonly string[]
+  /** The other set: the new replicas during streaming, and the old ones after the cutover. */
   readonly others: readonly string[]
   /** The W to meet among `others`. */
   readonly othersRequired: number
@@ -155,8 +156,9 @@ export function verdictOfAcknowledgements(
 }
 
 /**
- * During a membership change: the one of the `unassigned` primaries that needs a fallback most, or none if both sets can
- * meet W without them. A primary of both sets comes first, because its hint counts in both.
+ * During a membership change, returns the primary in `unassigned` that most needs a fallback, or undefined if both the
+ * old and the new replicas can meet W without another hint. A primary that is in both sets comes first, because its
+ * hint counts in both.
  */
 export function neediestOf(tally: WriteTally, unassigned: ReadonlySet<string>): string | undefined {
   const { moving, required } = tally.params
@@ -288,7 +290,10 @@ function belongs<Reason extends string>(
   }
 }
 
-/** An acknowledgement or a possible write is never forgotten, so late, repeated and reordered replies are harmless. */
+/**
+ * Returns a replica's state after an event. An acknowledgement or a possible write is never forgotten, so late,
+ * repeated and reordered replies are harmless.
+ */
 function next<Reason extends string>(
   before: ReplicaEntry<Reason> | undefined,
   event: Exclude<WriteEvent<Reason>, { type: 'deadline' }>,
