@@ -9,7 +9,10 @@
 const SHARED_BYTES_MIN = 16 * 1024
 const SPARE_BYTES = 16 * 1024
 
-/** For each result of an append that has not been extended yet, the memory that it starts. */
+/**
+ * Maps each result of an append to the buffer that it is a prefix of. The entry is deleted when that result is
+ * extended.
+ */
 const rooms = new WeakMap<Uint8Array, Buffer>()
 
 export function appendedBytes(head: Uint8Array, tail: Uint8Array): Uint8Array {

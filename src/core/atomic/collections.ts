@@ -4,8 +4,9 @@
 //   set         [member, …]
 //   sorted set  [[member, score], …]   by score and then by member; a score is a number, "inf" or "-inf"
 //
-// A field, value or member is a string if it is valid UTF-8, and otherwise {"base64": "…"}. Any other value is a string
-// to Redis clients, also one with such a content type that is malformed, is empty or repeats a member.
+// A field, value or member is a string if it is valid UTF-8, and otherwise {"base64": "…"}. Redis clients see every
+// other stored value as a string. That includes a value that has one of these content types but is malformed, is empty
+// or repeats a member.
 //
 // In memory, fields, values and members are binary strings: each character stands for one byte.
 
@@ -40,17 +41,17 @@ export const SORTED_SET: CollectionType<number> = {
   compare: compareScored,
 }
 
-/** A position in this list travels in the result of a step, so the list is append-only. */
+/** The result of a step encodes a type as its index in this list, so the list is append-only. */
 export const COLLECTION_TYPES: readonly CollectionType<unknown>[] = [HASH, SET, SORTED_SET]
 
 /** Up to this length, a loop is faster than a regular expression. */
 const SHORT_CHARS_MAX = 16
 
 const decoded = new DecodedValues()
-/** The collections of the contents whose bytes nobody has asked for yet. */
+/** Maps each content from `encodeLater` to its collection, until the content's bytes are first read. */
 const unencoded = new WeakMap<Content, Collection<unknown>>()
 
-/** Null if the content is a string. */
+/** The type of collection that the content holds. Null if the content is a string. */
 export function collectionTypeOf(content: Content): CollectionType<unknown> | null {
   return countMembers(content) > 0 ? collectionTypeNamedBy(content) : null
 }
@@ -66,7 +67,7 @@ export function isTypeCostly(content: Content): boolean {
   return collectionTypeNamedBy(content) !== null && content.bytes.length >= VALUE_BYTES_MIN
 }
 
-/** 0 if the content is a string. */
+/** The number of members in the collection. 0 if the content is a string. */
 export function countMembers(content: Content): number {
   const type = collectionTypeNamedBy(content)
   if (type === null) return 0
@@ -89,8 +90,8 @@ export function decodeCollection<Value>(type: CollectionType<Value>, content: Co
 }
 
 /**
- * The content of a collection that has members. It is encoded when its bytes are first read, so of all the versions that
- * the commands of one commit make, usually only the last one is. Until then it keeps the members in the heap.
+ * The content of a collection that has members. It is encoded when its bytes are first read, so of all the versions
+ * that the commands of one commit make, usually only the last one is. Until then it keeps the members in the heap.
  */
 export function encodeLater(collection: Collection<unknown>): Content {
   let bytes: Buffer | undefined

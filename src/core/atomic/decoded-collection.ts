@@ -5,15 +5,16 @@
 // statements. So a collection never changes. A change makes a new version, which shares all but a few chunks of members
 // (`member-list.ts`) with the old one. Only those chunks are encoded again, and nothing ever has to be undone.
 //
-// A member is found by name in a map that the versions share, unless it is in the short list of changes since that map
-// was built. Once the changes weigh a quarter of the collection, it is built anew, which adds a constant to each change.
+// A lookup by name checks a short list of recent changes first, and then a map that the versions share. Once the
+// changes amount to a quarter of the collection's weight, the map is rebuilt, which costs amortized constant time per
+// change.
 
 import { invariant } from '../../errors.ts'
 import { type Chunk, type Member, MEMBER_OVERHEAD_BYTES, MemberList, type Ordering, weightOf } from './member-list.ts'
 
 export type Entry<Value> = readonly [name: string, value: Value]
 
-/** By name. Undefined removes the member. */
+/** The new value of each changed member, by name. A value of undefined removes the member. */
 export type Changes<Value> = ReadonlyMap<string, Value | undefined>
 
 export interface CollectionType<Value> {
@@ -23,7 +24,7 @@ export interface CollectionType<Value> {
   /** Reads an element of the array. Null if it is malformed. */
   entryOf(json: unknown): Entry<Value> | null
   jsonOf(name: string, value: Value): unknown
-  /** Without it, members keep the order in which they were added. */
+  /** The sort order of the members. If it is absent, members keep the order in which they were added. */
   compare?(this: void, a: Member<Value>, b: Member<Value>): number
 }
 
@@ -51,13 +52,13 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 export class Collection<Value> {
   readonly type: CollectionType<Value>
-  /** The same object in all versions that were made from one collection. */
+  /** An identity that all versions derived from one collection share. */
   readonly lineage: object
   readonly #state: State<Value>
-  /** Null until it is needed. */
+  /** The cached `byteLength`. Null until it is needed. */
   #byteLength: number | null
 
-  /** Null if a name is repeated. */
+  /** Builds a collection. Returns null if a name is repeated. */
   static of<Value>(type: CollectionType<Value>, entries: Iterable<Entry<Value>>): Collection<Value> | null {
     const members = new Map<string, Member<Value>>()
     let order = 0
@@ -119,7 +120,7 @@ export class Collection<Value> {
     return this.#state.list.slice(from, to)
   }
 
-  /** No score may be −0. */
+  /** Returns a new version with the changes applied. No score may be −0. */
   with(changes: Changes<Value>): Collection<Value> {
     let { list, changed, changedWeight, nextOrder } = this.#state
     for (const [name, value] of changes) {
@@ -161,7 +162,7 @@ export class Collection<Value> {
     return (this.#byteLength ??= this.chunks.reduce((sum, chunk) => sum + this.bytesOf(chunk).length + 1, 1))
   }
 
-  /** With the comma or bracket that follows it. */
+  /** The encoded length of a member, including the comma or bracket that follows it. */
   #byteLengthOf({ name, value }: Member<Value>): number {
     return Buffer.byteLength(JSON.stringify(this.type.jsonOf(name, value))) + 1
   }

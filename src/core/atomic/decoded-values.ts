@@ -1,6 +1,6 @@
-// Remembers what large values decode to, so that a command on one member does not parse a whole collection. A value is
-// found by its bytes and not by its key, and a collection never changes. So an entry cannot be stale, even if it comes
-// from a commit that has failed, and nothing has to invalidate it.
+// A cache of decoded collections, so that a command on one member does not parse a whole collection. An entry's *name*
+// is the type, length and hash of the value's bytes (`nameOf`), not its key, and a collection never changes. So an
+// entry cannot be stale, even if it comes from a commit that has failed, and nothing has to invalidate it.
 
 import type { Content } from '../causality/version.ts'
 import { ownedBytes } from '../../owned.ts'
@@ -8,13 +8,19 @@ import { hashOfLongBytes } from '../hash64.ts'
 import { Collection, type CollectionType, parseEntries } from './decoded-collection.ts'
 import { decodeFrom, isSimilar, type Sample, samplesOf } from './similar-values.ts'
 
-/** A smaller value decodes in microseconds. */
+/** The smallest value that is cached. A smaller one decodes in microseconds. */
 export const VALUE_BYTES_MIN = 2048
-/** The estimated memory of all entries. An entry that is larger by itself stays until the next one is added. */
+/**
+ * The limit on the estimated memory of all entries. An entry that is larger by itself stays until the next one is
+ * added.
+ */
 export const DECODED_BYTES_MAX: number = 32 << 20
-/** The values whose number of members is remembered. */
+/** The most values whose number of members is remembered. */
 const COUNTS_MAX = 4096
-/** A new value of at least this size is compared with this many others, to find an earlier version of it. */
+/**
+ * A new value of at least this size is compared with up to `SAMPLED_VALUES_MAX` cached values, to find an earlier
+ * version of it.
+ */
 const SAMPLED_BYTES_MIN = 32 * 1024
 const SAMPLED_VALUES_MAX = 16
 
@@ -30,7 +36,7 @@ interface Remembered {
 }
 
 export class DecodedValues {
-  /** By name. The least recently used comes first. */
+  /** The cached values by name, least recently used first. */
   readonly #entries = new Map<string, Remembered>()
   /** By lineage, the name of the version that was used last. */
   readonly #latest = new WeakMap<object, string>()
@@ -38,14 +44,20 @@ export class DecodedValues {
   readonly #superseded = new Set<string>()
   /** The names of the latest versions that have samples. The least recently used comes first. */
   readonly #sampled = new Set<string>()
-  /** A script's time limit can stop this class between any two statements, so the sum may be too high, but never too low. */
+  /**
+   * The total weight of the entries. A script's time limit can interrupt this class between any two statements, so the
+   * total may be too high, but never too low.
+   */
   #weight = 0
-  /** The commands of a script read the same object again and again, which then need not be hashed. */
+  /**
+   * The last content that was decoded. The commands of a script read the same object repeatedly, and this saves hashing
+   * it each time.
+   */
   #last: { readonly content: Content; readonly decoded: Decoded } | null = null
   /**
-   * The members of the values that have any, by name. Only a few large values fit into `#entries`, so a command that asks
-   * for the types of more would decode them again and again. No bytes are compared here: at worst, a malformed value that
-   * was built to have the hash of a collection is taken for one by the commands on strings.
+   * The number of members of each well-formed value, by name. Only a few large values fit into `#entries`, so a command
+   * that asks for the types of many keys would otherwise decode them repeatedly. A hit is not confirmed by comparing
+   * bytes. At worst, the string commands mistake a malformed value for a collection whose hash it was crafted to match.
    */
   readonly #counts = new Map<string, number>()
   readonly #countsOfObjects = new WeakMap<Content, number>()

@@ -1,7 +1,11 @@
-// The lock that a transaction puts on each of its keys, and the commands that take and remove it. The transaction's
-// smallest key is its anchor. It is locked first, and the transaction commits in one step there. The anchor's lock then
-// holds the writes to the other keys, and stays until each of them has been stored. That may take long, so if the next
-// transaction wants the key meanwhile, the decided lock moves to the register's list of decisions.
+// The lock that a transaction puts on each of its keys, and the commands that take and remove it.
+//
+// The transaction's smallest key is its *anchor*. The anchor is locked first, and the transaction commits with a single
+// write to it. The anchor's lock is then *decided*: it holds the writes to the other keys, and stays until each of them
+// has been stored. That may take long, so if the next transaction wants the anchor meanwhile, the decided lock moves to
+// the register's list of *decisions*.
+//
+// An *attempt* is one try of a transaction.
 //
 // Invariant: an attempt locks a key at most once. So if the anchor has neither the attempt's lock nor its decision, the
 // attempt has either stored all its writes or can never commit, and its other locks may be removed.
@@ -15,7 +19,7 @@ export interface Write extends Cell {
 }
 
 export interface Lock {
-  /** A random id. A transaction that starts over gets a new one. */
+  /** The random id of the attempt. A transaction that starts over gets a new one. */
   readonly attempt: string
   readonly anchor: string
   /** The member that coordinates the attempt. */
@@ -24,14 +28,17 @@ export interface Lock {
   readonly lockedAtMs: number
   /** How long others wait at most, even if the owner still runs the attempt. Safety does not depend on it. */
   readonly patienceMs: number
-  /** By key. In a register, only a decided anchor has any. */
+  /** The transaction's writes, by key. In a register, only the lock of a decided anchor has any. */
   readonly writes: ReadonlyMap<string, Write>
 }
 
 export const LOCK_ID_BYTES = 12
 export const NO_WRITES: Lock['writes'] = new Map()
 export const NO_DECISIONS: readonly Lock[] = []
-/** Every round rewrites the decisions, and the register must fit into a peer message. Beyond these, the next lock waits. */
+/**
+ * The limits on a register's decisions. Every round rewrites the decisions, and the register must fit into a peer
+ * message. Beyond these limits, the next lock waits.
+ */
 export const DECISIONS_MAX = 64
 export const DECISION_BYTES_MAX: number = 3 * 2 ** 20
 
@@ -39,7 +46,7 @@ export const DECISION_BYTES_MAX: number = 3 * 2 ** 20
 export interface LockState {
   /** Null unless a transaction holds the key. */
   readonly lock: Lock | null
-  /** The decided locks that have made way for a later one, and whose writes may not all be stored. Oldest first. */
+  /** The decided locks that a later lock has displaced, and whose writes may not all be stored. Oldest first. */
   readonly decisions: readonly Lock[]
 }
 
@@ -49,7 +56,7 @@ export interface LockState {
  * - `release` stores the key's write and removes the lock.
  * - `resolve` aborts an undecided attempt at the anchor, and reports a decided one.
  *
- * They travel as their position in this list, so it is append-only.
+ * An action is encoded as its index in this list, so the list is append-only.
  */
 export const LOCK_ACTIONS = ['lock', 'try-lock', 'decide', 'release', 'resolve'] as const
 
@@ -59,7 +66,7 @@ export interface Locking {
   /** The command's key. */
   readonly key: string
   readonly lock: Lock
-  /** Whether a full replica must refuse the command. */
+  /** Whether a replica that is out of space must refuse the command. */
   readonly needsSpace: boolean
   /** For `decide` with an idempotency token: the number that a retry gets. */
   readonly verdict: number
@@ -73,7 +80,10 @@ export function isDecided({ writes }: Lock): boolean {
   return writes.size > 0
 }
 
-/** Whether reads and writes of the key must wait. A decided anchor has its own write, so they pass it. */
+/**
+ * Whether reads and writes of the key must wait. A decided anchor has stored its own write already, so its lock blocks
+ * neither.
+ */
 export function hidesValue(lock: Lock | null): boolean {
   return lock !== null && !isDecided(lock)
 }
@@ -90,14 +100,17 @@ export interface LockContext {
   readonly mayKeepDecisions?: (() => boolean) | undefined
 }
 
-/** Whether the step requires a version that a later one has replaced. Versions only rise, so it can never apply again. */
+/**
+ * Whether the step requires a version that a later one has replaced. Versions only rise, so the step can never apply
+ * again.
+ */
 export function isStale({ condition, versions }: Step, { value }: Cell): boolean {
   return condition === 'version' && value !== null && versions.every((version) => version < value.version)
 }
 
 /**
- * Returns null if the command takes a lock and must wait for another. `read` is the command's step. If it is stale, the
- * command takes no lock.
+ * Applies a command to the key's lock. Returns null if the command takes a lock and must wait for another lock. `read`
+ * is the command's step. If that step is stale (`isStale`), the command takes no lock.
  */
 export function applyLocking(
   cell: Cell,
@@ -159,14 +172,15 @@ function writtenBytesOf(locks: readonly Lock[]): number {
 }
 
 /**
- * The result window keeps this number with a transaction's token, in the place of a revision. It tells a coordinator
- * that has missed the reply to its decision whether that decision took effect, or the one of a duplicate request.
+ * Returns the attempt's *tag*, the first 32 bits of its id. The result window stores the tag with a transaction's
+ * token, in place of a revision. A coordinator that has missed the reply to its decision can then tell whether its own
+ * decision took effect, or that of a duplicate request.
  */
 export function tagOf({ attempt }: Lock): number {
   return Number.parseInt(attempt.slice(0, TAG_HEX_DIGITS), 16)
 }
 
-/** `revision` is that of a remembered result. The window keeps only its lowest 32 bits. */
+/** Whether a remembered result with this `revision` has the lock's tag. The window keeps only the lowest 32 bits. */
 export function hasTagOf(lock: Lock, revision: number): boolean {
   return revision % 16 ** TAG_HEX_DIGITS === tagOf(lock)
 }
@@ -179,7 +193,10 @@ export function afterWrite(cell: Cell, write: Write | undefined): Cell {
   return { revision, value: value && keepsContent && cell.value ? { ...value, content: cell.value.content } : value }
 }
 
-/** A clock that has stepped back makes a lock seem old too, or the lock could stay until the clock has caught up. */
+/**
+ * The time since the key was locked. A lock from the future counts as old too, or after a step back of the clock it
+ * could stay until the clock has caught up.
+ */
 export function ageOf({ lockedAtMs }: Lock, nowMs: number): number {
   return Math.abs(nowMs - lockedAtMs)
 }

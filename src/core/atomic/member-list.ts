@@ -1,15 +1,15 @@
-// A sorted list of the members of a collection that never changes. It is kept in chunks, so a changed list copies one
-// chunk and shares all others, together with their encoded bytes.
+// An immutable sorted list of the members of a collection. It is kept in chunks, so a changed list copies one chunk and
+// shares all others, together with their encoded bytes.
 //
 // Invariant: no chunk is empty.
 
 import { invariant } from '../../errors.ts'
 
-/** The fields of a hash are its members. */
+/** A member of a set or sorted set, or a field of a hash. */
 export interface Member<Value> {
   readonly name: string
   readonly value: Value
-  /** A member that was added later has a greater one. */
+  /** The position in insertion order: a member that was added later has a greater number. */
   readonly order: number
 }
 

@@ -1,8 +1,8 @@
 // The rules of CASPaxos (Rystsov, arXiv:1802.07000) as pure functions: when an acceptor promises and votes, and what a
 // proposer or reader may conclude from the answers. `atomic/README.md` has the safety argument.
 //
-// A ballot is a plain number. An acceptor promises only a ballot above all that it has promised, so at most one proposer
-// gets a majority for any number, and ballots need no tie-break.
+// A ballot is a plain number. An acceptor promises only a ballot above all that it has promised, so at most one
+// proposer gets a majority for any number, and ballots need no tie-break.
 
 import { hybridFromMs } from '../causality/hybrid-clock.ts'
 import type { Primaries } from '../ring/ring.ts'
@@ -11,7 +11,10 @@ export type Ballot = number
 
 /** The ballot of an acceptor that holds nothing for a key. */
 export const NO_BALLOT: Ballot = 0
-/** The wall clock raises ballots only up to here (the year 2109). That leaves half of the safe integers for incrementing. */
+/**
+ * The wall clock raises ballots only up to here (the year 2109). That leaves half of the safe integers for
+ * incrementing.
+ */
 export const CLOCK_BALLOT_MAX: Ballot = 2 ** 52
 /** A peer's ballot above this is malformed. */
 export const BALLOT_MAX: Ballot = 2 ** 53 - 2 ** 40
@@ -35,9 +38,9 @@ export function mayPromise({ promised, held }: AcceptorState, ballot: Ballot): b
 }
 
 /**
- * `after` is null if a majority has promised the ballot. Otherwise only the proposer has, and `after` is the ballot of
- * the proposal that it built on. This acceptor then completes the majority, so it must be able to promise and must hold
- * nothing newer than `after`.
+ * Whether the acceptor may vote for a proposal with this ballot. `after` is null if a majority has promised the ballot.
+ * Otherwise only the proposer has, and `after` is the ballot of the proposal that it built on. This acceptor then
+ * completes the majority, so it must be able to promise and must hold nothing newer than `after`.
  */
 export function mayVote(state: AcceptorState, ballot: Ballot, after: Ballot | null): boolean {
   if (after === null) return ballot >= state.promised && ballot > state.held
@@ -67,7 +70,9 @@ function isMajority(members: readonly string[], counts: (member: string) => bool
 /** The proposal that an acceptor reports. */
 export interface Held {
   readonly ballot: Ballot
-  /** False if the proposal was copied here by anti-entropy. A copy may have arrived after a promise of a higher ballot. */
+  /**
+   * False if the proposal was copied here by anti-entropy. A copy may have arrived after a promise of a higher ballot.
+   */
   readonly isVote: boolean
   /** The encoded register. Null for a tombstone, and if the acceptor holds nothing. */
   readonly register: Uint8Array | null

@@ -1,6 +1,6 @@
-// The promises of one acceptor, for all keys. A promise must never be forgotten, but it is safe to promise more than was
-// asked. The ballot floor is a promise for every key. Old entries are folded into it, which keeps the table small, and
-// after a restart the floor alone replaces the table.
+// The promises of one acceptor, for all keys. A promise must never be forgotten, but it is safe to promise more than
+// was asked. The ballot floor is a promise for every key. Old entries are folded into it, which keeps the table small,
+// and after a restart the floor alone replaces the table.
 //
 // Invariant: `of(key)` never decreases, except through `drop`, when the stored proposal takes over the promise.
 

@@ -1,8 +1,8 @@
 // Computes a proposal: the register that results from applying a batch of commands to the newest register that a quorum
 // holds, and each command's result. The results count only once the proposal, or one built on it, is chosen.
 //
-// A proposal that failed may still be adopted by a later round, so nothing may simply be applied again. A proposer finds
-// its own earlier proposal in the register's writers, and a client's retry finds its result in the result window.
+// A proposal that failed may still be adopted by a later round, so nothing may simply be applied again. A proposer
+// finds its own earlier proposal in the register's writers, and a client's retry finds its result in the result window.
 
 import { invariant } from '../../errors.ts'
 import { isSmallerCollection } from './collections.ts'
@@ -33,16 +33,20 @@ export interface Command {
   readonly ageMs: number
   /** Makes it a command on the key's lock. Its one step reads the key afterwards. */
   readonly locking?: Locking | undefined
-  /** Set by the receiver of a batch. The command does not wait for a lock, which would delay the replies of the others. */
+  /**
+   * Set by the receiver of a batch. The command does not wait for a lock, which would delay the replies of the others.
+   */
   readonly sharesReply?: true
 }
 
-/** A first attempt that has waited longer than this is treated as a retry, since its client may have retried elsewhere. */
+/**
+ * A first attempt that has waited longer than this is treated as a retry, since its client may have retried elsewhere.
+ */
 const FRESH_MS = 1000
 
 /**
  * Adds a wait to the command's age, unless it is a first attempt and the wait was short. Every wait of a retry must be
- * counted, or it may apply twice.
+ * counted, or the command may be applied twice.
  */
 export function aged<Aged extends Command>(command: Aged, waitedMs: number): Aged {
   return command.ageMs === 0 && waitedMs < FRESH_MS ? command : asRetry(command, waitedMs)
@@ -61,9 +65,15 @@ export type CommandResult = readonly StepResult[] | 'mismatch' | 'too-old' | 'lo
 
 export interface Proposal {
   readonly register: Register
-  /** False if the commands changed nothing. The results are then valid without a write, provided that the base is chosen. */
+  /**
+   * False if the commands changed nothing. The results are then valid without a write, provided that the base is
+   * chosen.
+   */
   readonly isChange: boolean
-  /** Whether it stores a new value other than a hash that has shrunk. A full replica refuses that. */
+  /**
+   * Whether the proposal needs space: it stores a new value other than a collection that has shrunk, or a command on a
+   * lock has `needsSpace`. A replica that is out of space refuses it.
+   */
   readonly addsData: boolean
   readonly results: readonly CommandResult[]
 }
@@ -72,7 +82,10 @@ export interface Proposing extends LockContext {
   readonly run: number
   readonly ballot: Ballot
   readonly monotonicMs: number
-  /** Whether all members refuse the late copies of numbered writes, so that answered results may be dropped. */
+  /**
+   * Whether all members refuse delayed duplicates of numbered writes, so that results below a client's floor may be
+   * dropped.
+   */
   readonly mayForgetResults?: (() => boolean) | undefined
   /** Whether the register keeps its `removedAtMs`. */
   readonly keepsRemoval?: boolean
@@ -80,7 +93,7 @@ export interface Proposing extends LockContext {
 
 const WRITERS_MAX = 4
 
-/** `base` is null if the key has no register. */
+/** Applies the commands to `base`, in order. `base` is null if the key has no register. */
 export function propose(base: Register | null, commands: readonly Command[], by: Proposing): Proposal {
   const { run, ballot, nowMs, monotonicMs } = by
   const writers = base?.writers ?? []
@@ -147,8 +160,8 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     }
     const earlier = window.find(token, cell.revision)
     if (earlier !== null) return earlier === 'mismatch' ? earlier : [replayed(earlier, step, cell)]
-    // Even a refusal writes the register. That makes this node the last writer, for which alone the window's clock
-    // advances.
+    // Even a refusal writes the register. That makes this node the last writer, and the window's clock advances only
+    // between two writes of the same writer.
     isRemembering = true
     if (!window.covers(token, ageMs)) return 'too-old'
     // A failed condition is remembered too. Otherwise a delayed attempt could succeed after its retry reported failure.
@@ -157,7 +170,8 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     return [result]
   })
   const { revision, value } = cell
-  // A proposal without a change is answered without a write, so its results must not rest on anything that is not stored.
+  // A proposal without a change is answered without a write, so its results must not rest on anything that is not
+  // stored.
   const isChange = isRemembering || cell !== first || hasChangedLock
   const keepsLocks = lock === (base?.lock ?? null) && decisions === (base?.decisions ?? NO_DECISIONS)
   invariant(isChange || (keepsLocks && !window.hasAdded), 'a proposal that changes a lock or a result is written')
@@ -194,7 +208,7 @@ export function adoptedOf(base: Register | null, run: number, ballots: readonly 
   return oldest !== undefined && base.writers.length >= WRITERS_MAX && oldest.ballot > first ? 'unknown' : null
 }
 
-/** Whether a full replica may refuse a proposal because of this command. */
+/** Whether a replica that is out of space may refuse a proposal because of this command. */
 export function mayAddData({ steps, locking }: Command): boolean {
   return locking?.needsSpace ?? steps.some(({ op, content }) => content !== null || op === 'increment')
 }

@@ -34,7 +34,10 @@ export interface Register extends LockState {
   readonly revision: number
   /** Null if the key is absent. */
   readonly value: Value | null
-  /** See `Cell`. It is stored only in lost partitions, where it tells a deleted key from a lost one. */
+  /**
+   * When the last value was deleted or expired. It is stored only in partitions that have lost data, where it tells a
+   * deleted key from a lost one.
+   */
   readonly removedAtMs?: number | undefined
   /** The latest writers, oldest first. */
   readonly writers: readonly Writer[]
@@ -218,7 +221,10 @@ export function isLocked(register: Uint8Array): boolean {
   return ((register[0] ?? 0) & (HAS_LOCK | HAS_DECISIONS)) !== 0
 }
 
-/** Needs no knowledge of the bucket's mode, because the only other versions with an expiry of 0 have metadata. */
+/**
+ * Whether the version holds a register that `isLocked`. The bucket's mode is not needed, because the only other
+ * versions with an expiry of 0 have metadata.
+ */
 export function isLockedVersion({ content, expiresAtMs }: Version): boolean {
   return expiresAtMs === 0 && content?.meta.length === 0 && isLocked(content.bytes)
 }

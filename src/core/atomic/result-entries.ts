@@ -1,12 +1,13 @@
 // The encoding of a result window (`result-window.ts`): entries of 26 bytes, oldest first. They stay encoded, because a
 // round may copy thousands and reads few.
 //
-//   result     id 8 B     | fingerprint 3 B | 2 × status + existed | tick 2 B | revision mod 2^32 | integer or version 8 B
-//   numbering  client 8 B | 0 0 0           | 255                  | tick 2 B | number 6 B | floor 6 B
-//   unabridged 0 …        | 0 0 0           | 254                  | tick 2 B | 0 …
+//   result     id 8 B     | fingerprint 3 B | 2·status + existed | tick 2 B | revision mod 2^32 | integer or version 8 B
+//   numbering  client 8 B | 0 0 0           | 255                | tick 2 B | number 6 B | floor 6 B
+//   unabridged 0 …        | 0 0 0           | 254                | tick 2 B | 0 …
 //
-// A numbering follows the result of a numbered write. A node below feature level 5 takes the last two kinds for results
-// that no request asks for: it keeps them in their order, and ages them like the others.
+// A *numbering* follows the result of a numbered write, and records the write's number and its client's floor. An
+// *unabridged* entry marks a window that has pushed out no result early. A node below feature level 5 treats both kinds
+// as results that no request asks for: it keeps them in their order, and ages them like the others.
 
 import type { IdempotencyToken } from '../causality/version.ts'
 import type { WriteNumber } from '../write-number.ts'
@@ -88,7 +89,10 @@ export function offsetsOf(entries: Buffer, kind: 'result' | 'numbering', id: str
   return offsets
 }
 
-/** `revision` is the register's. Returns `mismatch` if the token's id was used for a different write. */
+/**
+ * Decodes a result. `revision` is the register's current revision, which supplies the upper bits. Returns `mismatch` if
+ * the token's id was used for a different write.
+ */
 export function resultIn(entry: Buffer, token: IdempotencyToken, revision: number): Remembered | 'mismatch' {
   const code = entry[CODE_AT] as number
   const status = STATUSES[code >> 1]

@@ -2,18 +2,18 @@
 // result of its first attempt if and only if that attempt took effect.
 //
 // Every write sends and logs the whole window, so it keeps only what a client can still ask for. A numbered write
-// (`core/write-number.ts`) stores its client's floor beside its result, and drops that client's results below the floor.
-// A late copy of such a write no longer finds its result, and is refused because of the floor. The floor is newer than
-// the results that it replaces, so it stays at least as long as they would have.
+// (`core/write-number.ts`) stores its client's floor beside its result, and drops that client's results below the
+// floor. A delayed duplicate of a write below the floor no longer finds its result, and is refused because of the
+// floor. The floor is newer than the results that it replaces, so it stays at least as long as they would have.
 //
 // Wall clocks may step, so the window has a clock of its own. It advances only between two consecutive writes of one
 // proposer, by that proposer's monotonic time.
 //
 // Invariants:
 // - A result is at least as old as this clock says.
-// - A window that has pushed out a result before its time has at least `RESULTS_MAX` entries, which is how nodes of every
-//   feature level tell. One that has as many only because of its numberings begins with an `unabridged` entry, which is
-//   the first that any node pushes out.
+// - A window that has pushed out a result before its time has at least `RESULTS_MAX` entries. Nodes of every feature
+//   level recognize that case by the length. A window that reaches this length only because of its numberings
+//   (`result-entries.ts`) begins with an `unabridged` entry, which is the first entry that any node pushes out.
 
 import type { IdempotencyToken } from '../causality/version.ts'
 import type { WriteNumber } from '../write-number.ts'
@@ -50,7 +50,10 @@ export interface CommandToken extends IdempotencyToken {
   readonly write?: WriteNumber | undefined
 }
 
-/** An entry's 16-bit tick wraps around after 17 minutes. That is unambiguous, because no entry gets older than two windows. */
+/**
+ * An entry's 16-bit tick wraps around after 17 minutes. That is unambiguous, because no entry gets older than two
+ * windows.
+ */
 const TICK_MS = 16
 const TICKS = 2 ** 16
 const NO_ENTRIES: Buffer = Buffer.alloc(0)
@@ -60,7 +63,7 @@ export class OpenWindow {
   readonly #clockMs: number
   readonly #monotonicMs: number
   readonly #kept: Buffer
-  /** Whether no result has been pushed out that would still be young enough. */
+  /** Whether the size limit has pushed out no result that would still be younger than `RESULT_WINDOW_MS`. */
   readonly #isUnabridged: boolean
   readonly #added: Buffer[] = []
   /** The added results, by id. */
@@ -96,7 +99,7 @@ export class OpenWindow {
     return this.#isUnabridged || this.#ageMsAt(this.#kept, 0) > ageMs
   }
 
-  /** A client's newest numbering has its highest floor. */
+  /** The client's highest floor, which is in its newest numbering. 0 if it has none. */
   #floorOf(client: string): number {
     const raised = this.#floors.get(client)
     if (raised !== undefined) return raised
@@ -104,14 +107,20 @@ export class OpenWindow {
     return at === undefined ? 0 : floorAt(this.#kept, at)
   }
 
-  /** `revision` is the register's. Returns `mismatch` if the id was used for a different write. */
+  /**
+   * Looks up the result of an earlier attempt. `revision` is the register's current revision. Returns `mismatch` if the
+   * id was used for a different write.
+   */
   find(token: IdempotencyToken, revision: number): Remembered | 'mismatch' | null {
     const [at] = offsetsOf(this.#kept, 'result', token.id)
     const entry = at === undefined ? this.#addedResults.get(token.id) : this.#kept.subarray(at, at + ENTRY_BYTES)
     return entry === undefined ? null : resultIn(entry, token, revision)
   }
 
-  /** Without `mayForget`, some member would not refuse a late copy, so a numbered write is remembered like any other. */
+  /**
+   * Remembers a result. `mayForget` is false while some member would not refuse a delayed duplicate. A numbered write
+   * then stores no floor, and is remembered like any other write.
+   */
   add(token: CommandToken, result: Remembered, mayForget: boolean): void {
     const entry = resultEntry(token, this.#tick, result)
     this.#added.push(entry)
@@ -135,6 +144,7 @@ export class OpenWindow {
     return { clockMs: this.#clockMs, monotonicMs: this.#monotonicMs, entries }
   }
 
+  /** Drops the results below their client's floor, together with their numberings. */
   #withoutAnswered(entries: Buffer): Buffer {
     const answered: number[] = []
     for (const [client, floor] of this.#floors) {
@@ -156,7 +166,7 @@ export class OpenWindow {
     return Buffer.concat([...parts, entries.subarray(from)])
   }
 
-  /** Numberings do not count towards the limit, so they push out no result. */
+  /** Keeps the latest `RESULTS_MAX` results. Numberings do not count towards the limit, so they push out no result. */
   #withinLimit(entries: Buffer): Buffer {
     if (entries.length < FULL_BYTES) return entries
     let results = 0

@@ -1,10 +1,11 @@
 // Decodes a collection from an earlier version of it.
 //
 // A node that serves reads of a busy collection meets a new value after each commit, and parsing all its members each
-// time would keep the node from serving other keys. But most of the bytes are those of a version that it has decoded. So
-// it looks for that version's chunks in the new bytes, parses only what lies between them, and applies the difference.
+// time would keep the node from serving other keys. But most of the bytes are those of a version that it has decoded.
+// So it looks for that version's chunks in the new bytes, parses only what lies between them, and applies the
+// difference.
 //
-// All of that is a guess. The result counts only if it encodes to exactly the new bytes.
+// The matching is a heuristic, so its result is used only if it encodes to exactly the new bytes.
 
 import { type Collection, type Entry, hasAt, parseEntries } from './decoded-collection.ts'
 import type { Chunk } from './member-list.ts'
@@ -21,7 +22,10 @@ const SAMPLE_BYTES = 64
 const SAMPLES_FOUND_MIN = 4
 /** How far a sample may have moved. */
 const SHIFT_BYTES_MAX = 4096
-/** A chunk that has moved is found by this much of its start, within this distance from the last one that was found. */
+/**
+ * A chunk that has moved is searched for by its first `HEAD_BYTES`, within `SEARCH_BYTES_MAX` of the last chunk that
+ * was found.
+ */
 const HEAD_BYTES = 256
 const SEARCH_BYTES_MAX = 32 * 1024
 /** If more than this share of a value has changed, it is faster to parse all of it. */
@@ -50,7 +54,10 @@ export function isSimilar(bytes: Buffer, samples: readonly Sample[]): boolean {
   return found.length >= SAMPLES_FOUND_MIN
 }
 
-/** Null if the bytes differ too much, or are not what `encode` returns for any collection. */
+/**
+ * Decodes `bytes` by reusing `earlier`. Returns null if the bytes differ too much, or are not what `encode` returns for
+ * any collection.
+ */
 export function decodeFrom<Value>(earlier: Collection<Value>, bytes: Buffer): Collection<Value> | null {
   const difference = differenceOf(earlier, bytes)
   if (difference === null) return null
@@ -66,7 +73,10 @@ export function decodeFrom<Value>(earlier: Collection<Value>, bytes: Buffer): Co
   return collection.encodesTo(bytes) ? collection : null
 }
 
-/** The chunks that the bytes lack, and the parts of the bytes that are in no chunk. Null if those are too many. */
+/**
+ * The chunks that the bytes lack, and the parts of the bytes that are in no chunk. Null if either exceeds
+ * `CHANGED_SHARE_MAX`.
+ */
 function differenceOf<Value>(
   earlier: Collection<Value>,
   bytes: Buffer,
@@ -102,7 +112,7 @@ function positionOf(part: Uint8Array, bytes: Buffer, from: number): number | nul
   return distance > 0 && hasAt(bytes, from + distance, part) ? from + distance : null
 }
 
-/** Takes the members that have stayed out of `removed`, and adds those that are new or changed to `stored`. */
+/** Deletes from `removed` the members that are still present, and adds the new or changed members to `stored`. */
 function noteChanges<Value>(
   earlier: Collection<Value>,
   after: Chunk<Value> | null,

@@ -7,15 +7,18 @@ import { afterWrite, type LockState, lockOfAttempt } from './lock.ts'
 import type { Register } from './register.ts'
 import type { Cell } from './steps.ts'
 
-/** The key whose register says whether this one has a write coming. Null if the register is up to date by itself. */
+/**
+ * Returns the anchor whose register says whether `key` has a committed write pending. Null if the key's own register is
+ * up to date.
+ */
 export function anchorToConsult(key: string, { lock }: Register): string | null {
   return lock === null || lock.anchor === key ? null : lock.anchor
 }
 
 /**
  * The state of a locked key once its lock is resolved, as it would be after a power cut. `anchor` is the anchor's
- * register in the same snapshot. If that has the attempt's decision, the key gets its write. Otherwise the attempt can
- * no longer commit, and the lock means nothing.
+ * register in the same snapshot. If that register has the attempt's decision, the key gets its write. Otherwise the
+ * attempt can no longer commit, and the lock means nothing.
  */
 export function resolvedCell(key: string, register: Register, anchor: LockState | null): Cell {
   if (register.lock === null || anchor === null) return register

@@ -1,9 +1,10 @@
-// The operations on an atomic key. A command is a list of steps that run together, in order, each under its own condition
-// and with its own result: `[get, put]` returns the value that it replaces.
+// The operations on an atomic key. A command is a list of steps that run together, in order, each under its own
+// condition and with its own result: `[get, put]` returns the value that it replaces.
 //
 // To add an operation, append it to `OPS` and give it an entry in `CHANGES`. A new condition goes into `CONDITIONS` and
-// `HOLDS`. Operations, conditions and statuses travel as their positions in these lists (protocol/atomic-formats.ts),
-// so the lists are append-only. An operation's name is also hashed into the fingerprint of an idempotent command.
+// `HOLDS`. Operations, conditions and statuses are encoded as their indexes in these lists
+// (protocol/atomic-formats.ts), so the lists are append-only. An operation's name is also hashed into the fingerprint
+// of an idempotent command.
 
 import { type Content, NO_META } from '../causality/version.ts'
 import { hasRoomForCombined } from '../combined-writes.ts'
@@ -63,7 +64,9 @@ export interface Step {
   readonly combines?: number | undefined
 }
 
-/** Also the template for other steps: spread it, and override the fields that they need. */
+/**
+ * An unconditional read. It is also the template for other steps: spread it, and override the fields that they need.
+ */
 export const GET: Step = {
   op: 'get',
   condition: 'always',
@@ -85,7 +88,7 @@ export interface StepResult {
   readonly revision: number
   /** 0 if the key has no value. */
   readonly version: number
-  /** If the key has no value: its `removedAtMs` before the step, or 0. */
+  /** When the value was written. If the key has no value, this is its `removedAtMs` before the step, or 0. */
   readonly writtenAtMs: number
   readonly expiresAtMs: number | null
   /** For `get`. For `program`, its reply. */
@@ -113,7 +116,7 @@ export interface Cell {
   readonly removedAtMs?: number | undefined
 }
 
-/** By key. */
+/** The cells of several keys, by key. */
 export type Cells = ReadonlyMap<string, Cell>
 
 const HOLDS: Readonly<Record<Condition, (value: Value | null, step: Step, at: Moment) => boolean>> = {
@@ -163,7 +166,8 @@ const CHANGES: Readonly<Record<Op, Change>> = {
   strlen: (value) => value ?? 'absent',
   // `key-commands/serial-batch.ts` runs programs, outside any round.
   program: () => 'unmet',
-  // Like `delete`, but raises the revision even if the key is absent, because a program may have set and then deleted it.
+  // Like `delete`, but raises the revision even if the key is absent, because a program may have set and then deleted
+  // it.
   clear: () => null,
 }
 
@@ -230,7 +234,10 @@ export function afterGuard([first]: readonly Step[], result: StepResult): StepRe
   return first?.condition === 'revision' && result.status === 'unmet' ? result : null
 }
 
-/** Makes a delete leave a tombstone even if the key is absent, so that a lost key does not return with its files. */
+/**
+ * Makes a delete leave a tombstone even if the key is absent, so that a lost key does not come back if its files are
+ * recovered.
+ */
 export function withTombstone(step: Step): Step {
   return step.op === 'delete' ? { ...step, op: 'clear' } : step
 }
@@ -256,7 +263,9 @@ export function isInt64(value: bigint): boolean {
 
 const INT64_CHARS_MAX = 20
 
-/** Reads a signed 64-bit integer in its shortest decimal form, without a plus sign or spaces. Null for anything else. */
+/**
+ * Reads a signed 64-bit integer in its shortest decimal form, without a plus sign or spaces. Null for anything else.
+ */
 export function parseInt64(text: string): bigint | null {
   if (text.length > INT64_CHARS_MAX || !/^(?:0|-?[1-9]\d*)$/.test(text)) return null
   const value = BigInt(text)

@@ -10,6 +10,7 @@ import type { Actor, Dot } from '../causality/dot.ts'
 import type { DotSet } from '../causality/dot-set.ts'
 import type { HybridTime } from '../causality/hybrid-clock.ts'
 
+/** One write that added an element or set a field. */
 export interface Entry {
   readonly dot: Dot
   /** Orders concurrent values of a map's field. 0 in a set. */
@@ -18,7 +19,7 @@ export interface Entry {
   readonly json: string
 }
 
-/** The entries are in dot order. There are several after concurrent writes. */
+/** A set's element or a map's field, with its entries in dot order. It has several entries after concurrent writes. */
 export type Element = readonly [name: string, entries: readonly Entry[]]
 
 /** An encoded entry names its actor by an index into the state's list of actors. */
@@ -155,7 +156,10 @@ export class PackedChunk implements Chunk {
   readonly memoryBytes: number
   readonly #renderer: Renderer
   readonly #json: Uint8Array
-  /** Its actor indexes are overwritten in place, so only copies of the bytes may leave this class. */
+  /**
+   * The encoded elements. Their actor indexes are overwritten in place, so only copies of the bytes may leave this
+   * class.
+   */
   #encoding: Encoding
 
   constructor(chunk: Chunk, indexes: ActorIndexes, renderer: Renderer) {
@@ -211,7 +215,10 @@ export class PackedChunk implements Chunk {
     )
   }
 
-  /** The indexes of all later actors shift when an actor gets its first entry in a state, or loses its last. */
+  /**
+   * Returns the encoded elements with the given actor indexes. The indexes of all later actors shift when an actor gets
+   * its first entry in a state, or loses its last.
+   */
   #bytesWith(indexes: ActorIndexes): Buffer {
     const { bytes, byActor } = this.#encoding
     if (byActor.every(({ actor, index }) => indexes.get(actor) === index)) return bytes

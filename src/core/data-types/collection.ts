@@ -1,8 +1,9 @@
 // Sets and maps: an observed-remove map without tombstones (Bieniusa et al., "An optimized conflict-free replicated
 // set", 2012). A set is a map whose fields have no value.
 //
-// Each element has the dots of the writes that added it, and the state has every dot that it has seen. In a join, an entry
-// survives if both sides hold it or the other side has not seen its dot. So a remove takes only the adds that it saw.
+// Each element has the dots of the writes that added it, and the state has every dot that it has seen. In a join, an
+// entry survives if both sides hold it or the other side has not seen its dot. So a remove takes only the adds that it
+// saw.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { IDEMPOTENCY_WINDOW_MS } from '../causality/attempts.ts'
@@ -31,7 +32,7 @@ export interface Collection {
   readonly elements: Elements
   /** Includes the dots of all entries. */
   readonly seen: DotSet
-  /** Oldest first. */
+  /** The recent idempotent updates, oldest first. */
   readonly updates: readonly Remembered[]
 }
 
@@ -47,7 +48,7 @@ export interface Carrier {
   readonly timestamp: HybridTime
 }
 
-/** With a `scope`, a removal affects only the entries whose dots are in that set. */
+/** Applies a change. With a `scope`, a removal affects only the entries whose dots are in that set. */
 export function change(
   state: Collection,
   { put, remove }: ElementChange,
@@ -70,7 +71,9 @@ export function removesOrReplaces({ elements }: Collection, { put, remove }: Ele
   )
 }
 
-/** Whether the key remembers an update with this idempotency key: `same` if it had the same body, and otherwise `other`. */
+/**
+ * Whether the key remembers an update with this idempotency key: `same` if it had the same body, and otherwise `other`.
+ */
 export function recall({ updates }: Collection, token: IdempotencyToken, now: HybridTime): 'same' | 'other' | null {
   const uses = updates.filter((use) => use.id === token.id && isRecent(use, now))
   if (uses.length === 0) return null
@@ -115,7 +118,10 @@ function clear(state: Collection, scope: DotSet | null, spares?: (name: string) 
   return { ...state, elements }
 }
 
-/** The fingerprint has 40 bits, so a removed entry is mistaken for one of 10,000 others with a probability below 10^-8. */
+/**
+ * A hash of an entry's name and value. It has 40 bits, so a removed entry is mistaken for one of 10,000 others with a
+ * probability below 10^-8.
+ */
 function fingerprintOf(name: string, { json }: Entry): number {
   const { hi, lo } = hashOfFields([name, json])
   return hi * 256 + (lo & 0xff)
@@ -152,7 +158,7 @@ function historyBytesOf({ seen, updates }: Collection): number {
 const HEAP_FACTOR = 8
 
 function pack(state: Collection, renderer: Renderer): Packed<Collection> | null {
-  // A change leaves too little of a small state to reuse.
+  // Packing a small state does not pay, because a change leaves too few of its chunks to reuse.
   if (state.elements.chunks.length <= 2) return null
   const elements = state.elements.pack(renderer)
   const memoryBytes = elements.packedSize('memoryBytes') + HEAP_FACTOR * historyBytesOf(state)

@@ -11,7 +11,10 @@ import { EMPTY_TALLY, joinTallies, type Share, sumOf, type Tally } from './tally
 
 export interface Counter {
   readonly added: Tally
-  /** Only a DELETE folds shares into this tally's base, because only a DELETE knows that it has seen the whole of a share. */
+  /**
+   * The part of `added` that the latest DELETE had seen. Only a DELETE folds shares into this tally's base, because
+   * only a DELETE knows that it has seen the whole of a share.
+   */
   readonly deleted: Tally
 }
 
@@ -67,9 +70,10 @@ const NOTES_NUMBER = 16
 const NOTES_FORGOTTEN = 32
 
 /**
- * What a node below feature level 5 does not know follows the attempts as *notes*, which have the layout of an attempt.
- * Such a node reads them as duplicates in a share that does not exist, so they add nothing to its sum and take no place
- * in its window. Its next write leaves them out, or stores them without the flags that make them notes.
+ * The share id that marks a *note*. Notes store what a node below feature level 5 does not know: write numbers and
+ * `forgottenUpToMs`. They follow the attempts and have the same layout. An older node reads them as duplicates in a
+ * share that does not exist, so they add nothing to its sum and take no place among the increments that it remembers.
+ * Its next write leaves them out, or stores them without the flags that make them notes.
  */
 const SHARE_OF_NOTES: Dot = { actor: 'ffffffffffffffff', counter: 1 }
 const NO_TOKEN = '0000000000000000'
@@ -182,7 +186,10 @@ function readDot(reader: ByteReader): Dot {
 
 const SMALL = 2n ** 48n
 
-/** 0 and decimal text for a large amount; otherwise 2n for a positive n, and 1 − 2n for the others. */
+/**
+ * Writes an amount n as the varint 2n if it is positive, and 1 − 2n otherwise. A large amount is written as the varint
+ * 0 followed by decimal text.
+ */
 function writeAmount(writer: ByteWriter, amount: bigint): void {
   const isSmall = amount < SMALL && amount > -SMALL
   if (isSmall) {

@@ -1,9 +1,9 @@
 // What counters, sets and maps have in common. Each version of such a key holds a whole state. Replicas keep concurrent
 // versions as siblings; a coordinator joins them, and writes every change under a new dot.
 //
-// A state records a removal only implicitly: it has seen the element's dot and lacks the element. A concurrent version may
-// still hold that element. So when a version expires, its additions disappear, but its *removals* must still apply for as
-// long as a concurrent version may be live.
+// A state records a removal only implicitly: it has seen the element's dot and lacks the element. A concurrent version
+// may still hold that element. So when a version expires, its additions disappear, but its *removals* must still apply
+// for as long as a concurrent version may be live.
 
 import type { DotSet } from '../causality/dot-set.ts'
 import { IDEMPOTENCY_WINDOW_MS } from '../causality/attempts.ts'
@@ -15,7 +15,10 @@ export interface DataType<State> {
   readonly empty: State
   /** Commutative, associative and idempotent. */
   readonly join: (a: State, b: State) => State
-  /** Removes what the state holds, or only the part that `scope` has seen and that is not spared, if the type can tell. */
+  /**
+   * Removes everything that the state holds. With a `scope`, a type that tracks dots removes only the entries that
+   * `scope` has seen and that `spares` does not keep.
+   */
   readonly clear: (state: State, scope: DotSet | null, spares?: (name: string) => boolean) => State
   /** Whether the state has no value left, as after a complete `clear`. */
   readonly isCleared: (state: State) => boolean
@@ -25,12 +28,16 @@ export interface DataType<State> {
   readonly without: (state: State, removals: Uint8Array) => State
   /** The dots that a context needs in order to cover the state. Null if this type's `clear` ignores contexts. */
   readonly dotsOf: (state: State) => DotSet | null
-  /** The value that clients see, as pieces of JSON text. States share the pieces, so the caller must not change them. */
+  /**
+   * The value that clients see, as pieces of JSON text. States share the pieces, so the caller must not change them.
+   */
   readonly render: (state: State) => readonly Uint8Array[]
   readonly encode: (state: State) => Buffer
   /** Throws `MalformedBytes`. A `similar` state from `pack` saves work, and has no effect on the result. */
   readonly decode: (bytes: Uint8Array, similar?: State) => State
-  /** Returns an equal state in a compact form, whose parts `decode` can reuse. Null if it is too small for that to pay. */
+  /**
+   * Returns an equal state in a compact form, whose parts `decode` can reuse. Null if it is too small for that to pay.
+   */
   readonly pack?: (state: State) => Packed<State> | null
 }
 
@@ -56,12 +63,18 @@ export function isMarker({ content, expiresAtMs }: Version): boolean {
 /** Clients' metadata names are in lower case, so the value of a PUT cannot be mistaken for a state. */
 const STATE_META_NAME = 'S'
 
-/** `removedAtMs` is the time of the latest removal in the state's history, or 0 if it has no removals. */
+/**
+ * Wraps an encoded state as the content of a version. `removedAtMs` is the time of the latest removal in the state's
+ * history, or 0 if it has no removals.
+ */
 export function contentOf(bytes: Uint8Array, removedAtMs: number): Content {
   return { contentType: 'application/octet-stream', meta: [[STATE_META_NAME, String(removedAtMs)]], bytes }
 }
 
-/** See `contentOf`. A node of feature level 1 does not record the time, so any of its writes may be a removal. */
+/**
+ * The time of the latest removal in the state's history, or 0 if there is none. A node of feature level 1 does not
+ * record the time, so any of its writes may be a removal.
+ */
 export function removedAtMsOf({ content, timestamp }: Version): number {
   const [name, time] = content?.meta[0] ?? []
   if (name !== STATE_META_NAME) return 0
@@ -72,14 +85,17 @@ export function hasRemovals(version: Version): boolean {
   return removedAtMsOf(version) > 0
 }
 
-/** Whether a version is that of a PUT which began before its bucket became a counter, set or map bucket. */
+/**
+ * Whether the version holds a plain value instead of a state. It then comes from a PUT that began before its bucket
+ * became a counter, set or map bucket.
+ */
 export function isForeign({ content }: Version): boolean {
   return content !== null && content.meta[0]?.[0] !== STATE_META_NAME
 }
 
 /**
  * Joins the live versions and the deletion markers, and applies the removals of expired versions. The result does not
- * depend on which of those a replica has replaced with expiry markers. Throws `MalformedBytes`.
+ * depend on which expired versions a replica has replaced with expiry markers. Throws `MalformedBytes`.
  */
 export function stateOf<State>(
   type: DataType<State>,

@@ -1,9 +1,9 @@
 // The elements of a set or map, as an immutable list that is sorted by name: by UTF-16 code units, as JavaScript sorts.
 //
 // Every version holds a whole state, but the versions of one key differ in few elements. So the list is cut into chunks
-// that states share. A change rebuilds the chunks that it touches, and a merge skips those that both sides have. Decoding
-// takes over the chunks of a similar state wherever the input has exactly their bytes, so versions that other nodes wrote
-// share them too. Where the list is cut has no effect on any result.
+// that states share. A change rebuilds the chunks that it touches, and a merge skips those that both sides have.
+// Decoding takes over the chunks of a similar state wherever the input has exactly their bytes, so versions that other
+// nodes wrote share them too. Where the list is cut has no effect on any result.
 
 import { countWhile } from '../atomic/member-list.ts'
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
@@ -21,11 +21,11 @@ import {
   type Renderer,
 } from './chunk.ts'
 
-/** An element weighs the length of its texts, and this much for each entry. */
+/** An element's weight is the length of its name and JSON, plus this much for each entry. */
 const ENTRY_WEIGHT = 48
-/** A heavier run of elements is split. About 64 short elements have this weight. */
+/** The greatest weight of a chunk. A heavier run of elements is split. About 64 short elements have this weight. */
 const CHUNK_WEIGHT_MAX = 4096
-/** A lighter run is joined with a neighboring chunk. */
+/** The least weight of a chunk. A lighter run of elements is joined with a neighboring chunk. */
 const CHUNK_WEIGHT_MIN = CHUNK_WEIGHT_MAX / 4
 
 const NO_ENTRIES: readonly Entry[] = []
@@ -45,8 +45,8 @@ export class Elements {
   }
 
   /**
-   * Throws `MalformedBytes`, also for a dot that is not in `seen`. `similar` only saves work, and its own `seen` must
-   * include its dots.
+   * Throws `MalformedBytes`, also for a dot that is not in `seen`. `similar` is a state whose chunks may be reused,
+   * which only saves work. `similar.seen` must include the dots of all its entries.
    */
   static decode(
     reader: ByteReader,
@@ -114,7 +114,10 @@ export class Elements {
     return new Elements(builder.finish())
   }
 
-  /** Shared chunks are kept as they are, so `combine` must not change entries that are equal on both sides. */
+  /**
+   * Combines the elements of both lists by name. Shared chunks are kept as they are, so `combine` must not change
+   * entries that are equal on both sides.
+   */
   merge(other: Elements, combine: Combine): Elements {
     const builder = new ChunkBuilder()
     const mine: Element[] = []

@@ -1,5 +1,5 @@
-// Computes the versions that replace expired ones, in buckets of every mode but `atomic`. For counters, sets and maps the
-// replacement must keep the removals (`data-type.ts`).
+// Computes the versions that replace expired ones, in buckets of every mode but `atomic`. For counters, sets and maps
+// the replacement must keep the removals (`data-type.ts`).
 
 import { DotSet } from '../causality/dot-set.ts'
 import { expiryMarkerOf, isExpiryMarker } from '../causality/expiry-marker.ts'
@@ -11,7 +11,7 @@ import { MAP, SET } from './collection.ts'
 import { COUNTER } from './counter.ts'
 import { contentOf, type DataType, DELETED_AT_MS, hasRemovals, isMarker, removedAtMsOf, stateOf } from './data-type.ts'
 
-/** Returns null unless the mode is `counter`, `set` or `map`. */
+/** Calls `use` with the mode's data type. Returns null unless the mode is `counter`, `set` or `map`. */
 function withType<Result>(mode: ConflictMode, use: <State>(type: DataType<State>) => Result): Result | null {
   if (mode === 'counter') return use(COUNTER)
   if (mode === 'set') return use(SET)
@@ -22,7 +22,9 @@ function withType<Result>(mode: ConflictMode, use: <State>(type: DataType<State>
 /** A marker is stored only if it frees at least this much, since it costs a WAL entry. */
 const FREED_BYTES_MIN = 32
 
-/** Replaces the versions that expired before `beforeMs` with expiry markers. Returns the same array if none is worth it. */
+/**
+ * Replaces the versions that expired before `beforeMs` with expiry markers. Returns the same array if none is worth it.
+ */
 export function withExpiryMarkers(
   versions: readonly Version[],
   mode: ConflictMode,
@@ -41,12 +43,16 @@ export function withExpiryMarkers(
   return marked.every((version, at) => version === versions[at]) ? versions : marked
 }
 
-/** A key that expires again and again must stay within the sibling limits. */
+/**
+ * The most expired versions that `sparingExpired` keeps. A key that expires repeatedly must stay within the sibling
+ * limits.
+ */
 const SPARED_VERSIONS_MAX = 4
 
 /**
- * What a write may supersede if `nowMs` could be wrong: the key without its expired values, which stay as siblings. The
- * oldest are spared first, since a clock that is ahead has written the newest. Null if no value has expired.
+ * Returns the key state that a write may supersede if `nowMs` could be wrong. It leaves out the expired values, so that
+ * they are *spared* and stay as siblings. The oldest are spared first, since a clock that is ahead has written the
+ * newest. Returns null if no value has expired.
  */
 export function sparingExpired(keyState: KeyState, nowMs: number): KeyState | null {
   const isExpired = (version: Version): boolean =>
@@ -54,7 +60,8 @@ export function sparingExpired(keyState: KeyState, nowMs: number): KeyState | nu
   if (!keyState.versions.some(isExpired)) return null
   const spared = keyState.versions.filter(isExpired).sort(compareByTimestamp).slice(0, SPARED_VERSIONS_MAX)
   const versions = keyState.versions.filter((version) => !spared.includes(version))
-  // Any other dot may have added a spared element, and to have seen it would remove that element.
+  // `seen` has only the dots of the remaining versions. Any other dot may have added a spared element, and a write that
+  // had seen that dot would remove the element.
   const seen = versions.reduce((dots, { dot }) => dots.union(DotSet.of(dot)), DotSet.empty())
   return { ...keyState, versions, seen }
 }

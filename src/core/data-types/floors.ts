@@ -1,9 +1,11 @@
-// The floors of clients that number their increments (`core/write-number.ts`). A floor has no entry of its own: it is a
-// part of the attempt that brought it, so it is merged with that attempt and ages out with it.
+// A client that numbers its increments sends a *floor*, the number below which it no longer retries
+// (`core/write-number.ts`). A tally stores the floor as a part of the attempt that carried it, so the floor is merged
+// with that attempt and ages out with it.
 //
-// A floor refuses late copies from the moment that it is stored. It lets a tally drop the attempts below it only once it is
-// *settled*, because until then another attempt of the same increment may exist that only the listed one can expose as a
-// duplicate. The README of `extensions/data-types` has the argument.
+// As soon as a floor is stored, delayed duplicates below it are refused. But the tally may drop its attempts below the
+// floor only once the floor is *settled*: no further attempt below it can be made, and the tally has merged all that
+// were. Until then another attempt of the same increment may exist, and it is recognized as a duplicate only while both
+// attempts are listed. The README of `extensions/data-types` has the argument.
 
 import type { IncrementAttempt } from './increment-attempt.ts'
 
@@ -24,7 +26,7 @@ export function countBelowFloors(attempts: readonly IncrementAttempt[]): number 
   return below.length
 }
 
-/** Marks as settled every floor that is at most its client's in `floors`. */
+/** Marks an attempt's floor as settled if it is at most the floor that `floors` gives for the same client. */
 export function withFloorsSettled(
   attempts: readonly IncrementAttempt[],
   floors: ReadonlyMap<string, number>,

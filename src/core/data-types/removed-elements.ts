@@ -1,8 +1,9 @@
-// Finds what a set or map stores and no read shows. A sibling keeps an element that a concurrent version has removed or
-// overwritten, and only a read's join hides it.
+// Finds the elements that a set or map still stores although no read returns them. A sibling keeps an element that a
+// concurrent version has removed or overwritten, and only the join in a read hides that element.
 //
-// A replica may drop such an element and keep the sibling's dot. Key states travel whole, so the sibling is never read
-// without the removal, and every join has the same result as before. A new dot would escape a concurrent DELETE.
+// A replica may drop a hidden element from the sibling, and keep the sibling's dot. Key states travel whole, so the
+// sibling is never read without the removal, and every join has the same result as before. Under a new dot, the sibling
+// would survive a concurrent DELETE.
 
 import { isExpiryMarker, keptIn } from '../causality/expiry-marker.ts'
 import { hybridFromMs } from '../causality/hybrid-clock.ts'
@@ -14,7 +15,10 @@ function isState(version: Version): version is Version & { readonly content: Con
   return version.content !== null && !isForeign(version)
 }
 
-/** Returns the same array if there are none. Sets and maps have the same encoding. Throws `MalformedBytes`. */
+/**
+ * Drops from each version the elements that another version has removed. Returns the same array if there are none. Sets
+ * and maps have the same encoding. Throws `MalformedBytes`.
+ */
 export function withoutRemovedElements(versions: readonly Version[]): readonly Version[] {
   if (versions.length < 2) return versions
   const removals = versions
@@ -35,7 +39,7 @@ export function withoutRemovedElements(versions: readonly Version[]): readonly V
 
 /**
  * Whether a field has concurrent values that were written by `atMs`. Reads show only the newest. The others must stay,
- * because a remove that saw only that one reveals them.
+ * because they become visible again after a remove that saw only the newest.
  */
 export function hasConcurrentFieldValues(versions: readonly Version[], atMs: number): boolean {
   const { elements } = stateOf(MAP, versions, atMs)

@@ -1,10 +1,10 @@
-// A sum that several nodes add to independently. Each actor keeps a running total, its *share*, and a join takes the
-// newest state of each share, so a state can be delivered any number of times.
+// A *tally* is a sum that several nodes add to independently. Each actor keeps a running total, its *share*, and a join
+// takes the newest state of each share, so a state can be delivered any number of times.
 //
 // Two things keep the sum exact and the state small:
-// - A retry may reach another primary replica, which adds it to its own share. The tally therefore lists recent idempotent
-//   increments, and of several attempts only the first in dot order counts. It drops those that their client no longer
-//   asks about as soon as that is safe (`floors.ts`).
+// - A retry may reach another primary replica, which adds it to its own share. The tally therefore lists recent
+//   idempotent increments, and of several attempts only the first in dot order counts. It drops those that their client
+//   no longer asks about as soon as that is safe (`floors.ts`).
 // - The shares of retired actors are final, and are folded into a base. A join takes the newer base and never adds two.
 //
 // Invariant: only a share's actor changes it, and only starting from the share's newest state.
@@ -18,7 +18,10 @@ import type { IncrementAttempt } from './increment-attempt.ts'
 
 /** How many idempotent increments a counter remembers. */
 export const INCREMENTS_REMEMBERED = 2048
-/** A counter also remembers this many retries, because their first attempts may arrive only when a network partition heals. */
+/**
+ * A counter also remembers this many retries, because their first attempts may arrive only when a network partition
+ * heals.
+ */
 const RETRIES_REMEMBERED = 256
 /** Beyond this many, an actor subtracts its duplicates from its share instead of listing them. */
 const DUPLICATES_MAX = 256
@@ -28,7 +31,7 @@ export interface Share {
   readonly id: Dot
   /** The counter of the dot of its latest write. */
   readonly revision: number
-  /** Includes the duplicates that the tally lists. */
+  /** The sum of the share's increments, including the duplicates that the tally still lists. */
   readonly total: bigint
   /** The revision that last subtracted the listed duplicates from `total`, and stopped listing them. */
   readonly subtractedUpTo: number
@@ -42,13 +45,16 @@ export interface Tally {
   /** Sorted by share, revision and token. */
   readonly attempts: readonly IncrementAttempt[]
   /**
-   * Attempts up to this time may have been pushed out of a full list, which has since become shorter. It is 0 if none
-   * were. A list that is still full shows that by itself.
+   * The time up to which attempts may have been pushed out of a full list that has since become shorter, or 0 if none
+   * were. A list that is still full needs no such record, because its length shows that it may have lost attempts.
    */
   readonly forgottenUpToMs: number
 }
 
-/** No attempt below these floors can still be made, and this base and these shares include all that were. */
+/**
+ * The proof that floors are settled (`floors.ts`): no further attempt below `floors` can be made, and `base` and
+ * `shares` include every attempt that was made.
+ */
 export interface Settlement extends Pick<Tally, 'base' | 'shares'> {
   readonly floors: ReadonlyMap<string, number>
 }
@@ -140,7 +146,9 @@ export function mayHaveForgotten({ attempts, forgottenUpToMs }: Tally, sinceMs: 
   return later.length >= INCREMENTS_REMEMBERED || nowMs - sinceMs >= IDEMPOTENCY_WINDOW_MS
 }
 
-/** Drops the attempts below the settled floors, unless the tally lacks a write that may hold one of their duplicates. */
+/**
+ * Drops the attempts below the settled floors, unless the tally lacks a write that may hold one of their duplicates.
+ */
 export function settle(tally: Tally, { floors, base, shares }: Settlement, nowMs: number): Tally {
   const isIncluded = (share: Share): boolean =>
     share.id.actor <= tally.base.upTo ||
@@ -150,8 +158,8 @@ export function settle(tally: Tally, { floors, base, shares }: Settlement, nowMs
 }
 
 /**
- * Returns a smaller tally with the same sum. `tally` must include every write of the actors up to `retired`. `writer` is
- * the dot of the write that will carry the result, if its actor holds the newest state of its own share.
+ * Returns a smaller tally with the same sum. `tally` must include every write of the actors up to `retired`. `writer`
+ * is the dot of the write that will carry the result, if its actor holds the newest state of its own share.
  */
 export function compact(tally: Tally, retired: Actor, nowMs: number, writer: Dot | null): Tally {
   const marked = withDuplicatesMarked(tally.attempts)
@@ -187,7 +195,10 @@ function isRecent({ atMs }: IncrementAttempt, nowMs: number): boolean {
   return Math.abs(nowMs - atMs) < IDEMPOTENCY_WINDOW_MS
 }
 
-/** Actors sort by epoch, so the attempt that counts is never folded later than its duplicates. */
+/**
+ * Marks all attempts of an increment but the first as duplicates. Actors sort by epoch, so the attempt that counts is
+ * never folded later than its duplicates.
+ */
 function withDuplicatesMarked(attempts: readonly IncrementAttempt[]): readonly IncrementAttempt[] {
   const firsts = new Map<string, IncrementAttempt>()
   return attempts.map((attempt) => {
