@@ -1,7 +1,8 @@
 // The bucket table, which members store and exchange. It has one entry per bucket: the settings and their version.
 //
 // An entry is encoded as its rank and a JSON object. Older nodes drop the fields that they do not know, and members
-// compare tables by their bytes, so the fields have a fixed order and newer ones are written only where they are in use.
+// compare tables by their bytes, so the fields have a fixed order and newer ones are written only where they are in
+// use.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { NO_FEATURE_LEVEL } from '../feature-levels.ts'
@@ -30,11 +31,13 @@ export interface BucketEntry {
    * (cluster/buckets/bucket-reservation.ts). While it is odd, `settings` has the reserved mode.
    */
   readonly reservation?: number
-  /** Nodes below feature level 3 drop this. */
+  /**
+   * When each setting was last changed, for merging setting by setting. Nodes below feature level 3 drop this field.
+   */
   readonly edits?: Edits
 }
 
-/** The wall time of the last change of each setting that was changed after the revision `base`. */
+/** For each setting that was changed after the revision `base`, the wall time of its last change. */
 export type Edits = { readonly base: number } & { readonly [Name in FreeSetting]?: number }
 
 /** Stamps the changed settings. Each stamp exceeds the one that it replaces, even if the clock is behind. */
@@ -66,8 +69,8 @@ const REVISIONS_PER_GENERATION = 2 ** 28
 export const REVISION_MAX: number = REVISIONS_PER_GENERATION - 1
 
 /**
- * Generation and revision as one number. Nodes of feature level 0 read it as a revision, so they still merge and pass
- * on a deletion correctly. Without deletions, the encoding is the same as theirs.
+ * The entry's *rank*: its generation and revision as one number. Nodes of feature level 0 read it as a revision, so
+ * they still merge and pass on a deletion correctly. Without deletions, the encoding is the same as theirs.
  */
 export function rankOf({ generation, revision }: BucketEntry): number {
   return generation * REVISIONS_PER_GENERATION + revision

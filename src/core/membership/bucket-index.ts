@@ -57,7 +57,10 @@ export class BucketIndex {
   }
 }
 
-/** A configured bucket in generation 1 does not count, because it may only have been created with a member absent. */
+/**
+ * Whether the bucket has been deleted or cleared. A configured bucket in generation 1 does not count, because it may
+ * only have been created with a member absent.
+ */
 export function wasDeleted({ generation, revision }: BucketEntry): boolean {
   return generation > (revision > 0 ? 1 : 0)
 }

@@ -2,7 +2,8 @@
 //
 // If the later entry simply won, changes to different settings on the two sides of a network partition would undo each
 // other. So two entries that descend from the same revision merge by setting, and the later change of each one wins.
-// The result is valid, because a free setting can contradict only a fixed one, and those are equal in both entries.
+// The result is valid, because a changeable setting can contradict only a fixed one, and the fixed settings are equal
+// in both entries.
 //
 // In every other case one entry wins as a whole, as it does on nodes below feature level 3: the one with the higher
 // generation, then the higher revision, then the later reservation, and then the greater encoding.
@@ -19,17 +20,18 @@ import {
 } from './bucket-entries.ts'
 import { cacheSettingIn, fixedSettingChanged, FREE_SETTINGS, usesSettingAbove } from './bucket-settings.ts'
 
-/** Returns `a` itself if `b` adds nothing to it. */
+/** Merges two entries of one bucket. Returns `a` itself if `b` adds nothing to it. */
 export function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
   if (!a) return b
   const bySetting = mergeBySetting(a, b)
   if (bySetting) return encodeEntry(bySetting).equals(encodeEntry(a)) ? a : bySetting
   if (rankOf(a) !== rankOf(b)) return rankOf(a) > rankOf(b) ? a : b
-  // An older member returns an entry without its edits. Its form prevails, so that the tables' digests become equal.
+  // An older member returns an entry without its edits. The form without edits wins, so that the tables' digests become
+  // equal.
   return breakTie(withoutEdits(a), withoutEdits(b))
 }
 
-/** Null unless both entries descend from the same revision. */
+/** Takes the later change of each setting. Returns null unless both entries descend from the same revision. */
 function mergeBySetting(a: BucketEntry, b: BucketEntry): BucketEntry | null {
   if (!a.edits || a.edits.base !== b.edits?.base || a.generation !== b.generation) return null
   if (fixedSettingChanged(a.settings, b.settings)) return null
@@ -56,7 +58,7 @@ function breakTie(a: BucketEntry, b: BucketEntry): BucketEntry {
   const level = LEVEL_OF.bucketModes
   const order = Buffer.compare(encodeEntry(withoutSettingsAbove(a, level)), encodeEntry(withoutSettingsAbove(b, level)))
   if (order !== 0) return order > 0 ? a : b
-  // Such a member returns the same revision without the newer settings.
+  // A member that knows only the cache settings returns the same revision without the newer settings.
   const hasNewerSettings = usesSettingAbove(a.settings, level)
   if (hasNewerSettings !== usesSettingAbove(b.settings, level)) return hasNewerSettings ? a : b
   return Buffer.compare(encodeEntry(a), encodeEntry(b)) >= 0 ? a : b

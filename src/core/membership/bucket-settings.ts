@@ -33,8 +33,8 @@ interface Setting {
   /** The feature level that introduced the setting. A node below it drops the setting. */
   readonly level: number
   /**
-   * False for a setting that determines where and how existing data is stored. It is fixed once the bucket is
-   * configured or holds keys.
+   * Whether the setting is *free*, which means that it can be changed at any time. False for a setting that determines
+   * where and how existing data is stored. That setting is *fixed* once the bucket is configured or holds keys.
    */
   readonly canChange: boolean
 }
@@ -191,7 +191,10 @@ export function whyContradictory(settings: BucketSettings): string | null {
   return orphan === undefined ? null : `${orphan} needs eviction to be true; the preset "cache" turns it on`
 }
 
-/** Any change configures a bucket that is not configured yet, even one that repeats the defaults. */
+/**
+ * Whether applying `changes` has no effect. Any change configures a bucket that is not configured yet, even one that
+ * repeats the defaults.
+ */
 export function changesNothing(
   { settings, configured }: { readonly settings: BucketSettings; readonly configured: boolean },
   changes: object,

@@ -10,7 +10,7 @@ import { compareNames, compareText, isMemberName, isWeight, isZone } from './ide
 export type Change =
   | { readonly type: 'join'; readonly name: string; readonly weight: number; readonly zone: string }
   | { readonly type: 'set'; readonly name: string; readonly weight: number; readonly zone: string }
-  /** The member hands off its data before it goes. */
+  /** The member hands off its data before it leaves the ring. */
   | ({ readonly type: 'leave'; readonly name: string } & Succession)
   /**
    * The member and its data are gone, so its acknowledgement is not awaited. Removing half or more of the members
@@ -22,11 +22,12 @@ export type Change =
 export type Departure = Extract<Change, { readonly type: 'leave' | 'remove' }>
 export type MemberRemoval = Extract<Change, { readonly type: 'remove' }>
 
+/** The fields of a departure that names a new node as the member's replacement. */
 interface Succession {
   readonly replacement?: string
   /**
-   * How many times a replacement of this member had been cancelled when this one was requested; absent for 0. It tells a
-   * new request from a cancelled one that names the same replacement.
+   * How many times a replacement of this member had been cancelled when this one was requested; absent for 0. It tells
+   * a new request from a cancelled one that names the same replacement.
    */
   readonly serial?: number
 }
@@ -64,7 +65,7 @@ export function areSame(these: readonly Change[], those: readonly Change[]): boo
   )
 }
 
-/** Every received member table repeats the whole history of changes, so parsed changes are cached. */
+/** The most parsed changes that are cached. Every received member table repeats the whole history of changes. */
 const CHANGES_REMEMBERED = 4096
 
 /** Throws `MalformedBytes`. */

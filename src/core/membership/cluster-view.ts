@@ -6,8 +6,8 @@ import type { BucketSettings, Level } from './bucket-settings.ts'
 import type { EpochBounds } from './actor-epochs.ts'
 
 /**
- * The version of a bucket's settings while they are being finalized, and of a generation that is not the current one. No
- * request is sent or served with it.
+ * The version of a bucket's settings while they are being finalized, and of a generation that is not the current one.
+ * No request is sent or served with it.
  */
 export const NOT_FINALIZED = -1
 
@@ -17,9 +17,9 @@ export interface SettingsInForce {
   readonly version: number
   /** The stored name belongs to a generation that has been deleted. */
   readonly isDeleted: boolean
-  /** A higher `w` that other members may still rely on, and that a strict write must therefore meet. */
+  /** The bucket's earlier, higher `w`, while other members may still rely on it. A strict write must meet it too. */
   readonly earlierW?: Level | undefined
-  /** A lower `w` that still counts, because a strict write may be on only that many replicas. */
+  /** The bucket's earlier, lower `w`, while a strict write may still be on only that many replicas. */
   readonly lowestW?: Level | undefined
 }
 

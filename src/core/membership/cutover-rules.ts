@@ -1,12 +1,14 @@
 // Decides whether a member may acknowledge a cutover. The last acknowledgement commits the transition, and then the old
 // replicas drop their partitions and the leaving members exit.
 //
-// That all members have acknowledged streaming proves no copy, because a disk can be lost afterwards. So there are two
-// rules, and `repair/cutover-proof.ts` gathers their facts:
+// The acknowledgements of the streaming step do not prove that a copy still exists, because a disk can be lost
+// afterwards. So a member acknowledges only under two conditions, whose facts `repair/cutover-proof.ts` gathers:
 //
-// 1. The successors of each partition that the member gives up durably hold what it holds of that partition.
-// 2. Every member that stays has just answered that it is intact. Any acknowledgement may be the last one, long after the
-//    proofs of the others. A successor that has lost its disk since then rebuilds while the old replicas still exist.
+// 1. For each partition that the member gives up, the successors (`successorsOf`) durably hold all that the member
+//    holds of that partition.
+// 2. Every member that stays has just answered that it is intact. Any acknowledgement may be the last one, and may come
+//    long after the other members checked their successors. A successor that has lost its disk since then must rebuild
+//    while the old replicas still exist.
 
 import type { PartitionId } from '../ring/partition.ts'
 import type { Ring } from '../ring/ring.ts'
@@ -52,8 +54,8 @@ export function successorsOf({ self, transitions, ring }: Cutover, partition: Pa
   const remaining = next.filter((member) => transitions.participants.includes(member))
   // If all new replicas are being removed, the cutover waits until one has the copy or the transition is reopened.
   if (remaining.length === 0) return next
-  // If every copy that goes is replaced, the other replicas may lag. A full one then does not hold up the join that
-  // would relieve it.
+  // If a new replica arrives for each one that goes, only the arriving replicas need the copy, and the others may lag.
+  // A replica that is out of space then does not hold up the join that would relieve it.
   const arriving = remaining.filter((member) => !former.includes(member))
   const going = former.filter((member) => !next.includes(member))
   return arriving.length >= going.length ? arriving : remaining

@@ -1,5 +1,5 @@
-// Keeps the encoding and the digest of a bucket table up to date. Both formats cover the whole table, and encoding
-// thousands of entries again would be most of the cost of a change. So a change replaces only its own row in the bytes.
+// Keeps the encoding and the digest of a bucket table up to date. Both cover the whole table, and encoding thousands of
+// entries again would be most of the cost of a change. So a change replaces only its own row in the bytes.
 //
 // Invariant: `bytes` equals `encodeBucketTable` of the entries that were set.
 
@@ -8,7 +8,7 @@ import { hash64OfBytes, hexOf } from '../hash64.ts'
 import { type BucketEntry, type BucketTable, encodeRow, isReserved } from './bucket-entries.ts'
 import { compareText, sortedByName } from './identity.ts'
 
-/** Room before the rows for their count, in either form. */
+/** The bytes reserved before the rows for their count, in the stored form and in the hashed form. */
 const HEAD_BYTES_MAX = 16
 
 export class EncodedBucketTable {
@@ -31,7 +31,7 @@ export class EncodedBucketTable {
     this.#digest = null
   }
 
-  /** A view, which the next `set` overwrites. */
+  /** The encoded table, as a view that the next `set` overwrites. */
   get bytes(): Buffer {
     return this.#stored.withHead(this.#encodedCount)
   }

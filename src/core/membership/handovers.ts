@@ -1,8 +1,9 @@
-// Remembers which members have received all their data in the running transition. Such a member keeps a whole copy,
+// Remembers which members have received all their data in the running transition. Each of them keeps a complete copy,
 // because every later write needs W among the new replicas too. So the loss of the old replicas loses no key.
 //
-// The member table forgets that: a changed set or a reopening voids every acknowledgement. So each member keeps its own
-// record. One that has missed an acknowledgement reports a loss, and that report reaches all.
+// The member table does not keep this information, because a change to the transition or a reopening voids every
+// acknowledgement. So each member keeps its own record. A member that has missed an acknowledgement reports a loss, and
+// its report reaches all members.
 
 import type { PartitionId } from '../ring/partition.ts'
 import type { RingLayout } from '../ring/placement.ts'
@@ -28,11 +29,16 @@ export interface Handovers {
 export interface Observer {
   readonly name: string
   readonly isRebuilding: boolean
-  /** Whether it has an empty directory, and has had no member table before. No member has synced with it then. */
+  /**
+   * Whether the member has an empty directory and has had no member table before, so that no member has synced with it.
+   */
   readonly isNew: boolean
 }
 
-/** Adds what the table shows. Apply it to every table. Returns null while there is nothing to remember. */
+/**
+ * Records the handovers that the table proves. Call it for every new member table. Returns null while there is nothing
+ * to remember.
+ */
 export function updatedHandovers(before: Handovers | null, table: MemberTable, observer: Observer): Handovers | null {
   const { step, layouts, next } = table.transitions
   if (step === 'committed') return null
@@ -48,7 +54,7 @@ export function updatedHandovers(before: Handovers | null, table: MemberTable, o
   return { transition: layouts.length, targets, received }
 }
 
-/** The members of which the table proves that they have all that the old replicas had. */
+/** Returns the members that, according to the table, have all the data that the old replicas had. */
 function receiversIn(table: MemberTable, observer: Observer): readonly string[] {
   const { step, layout, participants, waitingFor, removals } = table.transitions
   // A member that has had another storage may still be rebuilding, unless it has acknowledged this step.

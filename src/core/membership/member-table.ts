@@ -183,7 +183,10 @@ export class MemberTable {
     return table
   }
 
-  /** No epoch ends during a membership change, because all members must agree on where the data is. */
+  /**
+   * Ends the actor epoch if all members have acknowledged it. No epoch ends during a membership change, because all
+   * members must agree on where the data is.
+   */
   #concluded(): MemberTable {
     if (!this.epochs.isEnding || this.transitions.step !== 'committed') return this
     return this.#in(this.epochs.concluded(this.names, this.syncDigest))

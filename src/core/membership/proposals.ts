@@ -5,18 +5,18 @@ import type { MemberTable } from './member-table.ts'
 import type { Proposer } from './proposer.ts'
 import { reopens, withReopeningStep } from './reopening.ts'
 
-/** Whether the others would take a proposal of this member. They ignore the table of one that is being removed. */
+/** Whether the others would take a proposal of this member. They ignore the table of a member that is being removed. */
 export function isHeard({ transitions }: MemberTable, member: string): boolean {
   return transitions.mayPropose(member) && !transitions.isIgnored(member)
 }
 
-/** Returns the same table if the others would not take the proposal. */
+/** Adds a proposed change to the table. Returns the same table if the other members would not take the proposal. */
 export function withProposal(table: MemberTable, by: Proposer, change: Change): MemberTable {
   if (!isHeard(table, by.name)) return table
   const { transitions } = table
   if (change.type === 'remove' && reopens(table, by, [change])) {
     if (transitions.mayExtend(by.name)) return withReopeningStep(table.moved(transitions.propose(by.name, change)), by)
-    // The request comes first, because the removed member may be the last one that a commit waits for.
+    // The request to reopen comes first, because the removed member may be the last one that a commit waits for.
     return table.moved(transitions.requestReopening().propose(by.name, change))
   }
   const { participants, removed } = transitions

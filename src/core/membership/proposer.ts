@@ -1,4 +1,4 @@
-// What a member knows besides the member table when it changes that table.
+// A member that proposes a change to the member table, and what it knows beyond that table.
 
 import type { Feature } from '../feature-levels.ts'
 

@@ -1,9 +1,9 @@
-// Takes a transition back when a node that it moves data to is removed.
+// Reverts a transition to streaming when a node that it moves data to is removed.
 //
-// A removal that comes too late for the running transition goes into the next one. That is wrong for a new replica: the
-// commit would drop the old copies in favour of a dead node, and retire the member that this node was to replace. But
-// until the commit, every write reaches the old replicas too. So the transition can be *reopened*: it gets the removal,
-// cancels the replacement, and streams again from the old replicas.
+// A removal that comes too late for the running transition goes into the next one. That would be wrong if the removed
+// node is a new replica: the commit would drop the old copies in favour of a dead node, and retire the member that this
+// node was to replace. But until the commit, every write reaches the old replicas too. So the transition can be
+// *reopened*: it gets the removal, cancels the replacement, and streams again from the old replicas.
 //
 // The difficulty is that any member may have seen the last acknowledgement, and taken the next step. So a request only
 // pauses the transition. It then goes back one step each time that all remaining participants have voted:
@@ -31,7 +31,8 @@ export function reopens(table: MemberTable, by: Proposer, added: readonly Member
   if (membersToKeep(table, added).length > 0) return true
 
   const late = lateAmong(table, removals)
-  // The removal could end the cutover, although a member that has acknowledged it has died since and is removed next.
+  // Without a reopening, this removal could let the cutover commit. But another member of the next layout is down: it
+  // may have died after it acknowledged, and be removed next.
   const isDown = (name: string): boolean => name !== by.name && !late.includes(name) && !by.reaches(name)
   const isAnotherDown = transitions.next.ringMembers.some(({ name }) => isDown(name))
   if (transitions.step === 'cutover' && isAnotherDown && added.some(({ name }) => late.includes(name))) return true
@@ -46,7 +47,7 @@ export function reopens(table: MemberTable, by: Proposer, added: readonly Member
 
 /**
  * The members that are too old to vote. A joining node that is down does not count, or two of them would block each
- * other's removal. The vote waits until it is upgraded or removed too.
+ * other's removal. The vote waits until that node is upgraded or removed too.
  */
 export function membersThatCannotReopen(
   { transitions }: MemberTable,
@@ -86,7 +87,9 @@ export function effectOf({ transitions, params }: MemberTable, by: Proposer, add
   }
 }
 
-/** The members that were to hand over to a node which is removed. Excludes those that are written off or being removed. */
+/**
+ * The members that were to hand over to a node which is removed. Excludes those that are written off or being removed.
+ */
 export function membersToKeep(table: MemberTable, added: readonly MemberRemoval[] = []): readonly string[] {
   const { removals, replacements, layout } = table.transitions
   const removed = removedBy([...removals, ...added], layout)
@@ -98,14 +101,15 @@ export function membersToKeep(table: MemberTable, added: readonly MemberRemoval[
 }
 
 /**
- * Takes this member's next step, and returns the same table if none is due. Each result must be the member's own table
- * before the next call, because a vote promises that it has not committed since it learned of the request.
+ * Takes this member's next step in a reopening, and returns the same table if no step is due. The member must adopt
+ * each result as its own table before the next call, because a vote promises that the member has not committed since it
+ * learned of the request.
  */
 export function withReopeningStep(table: MemberTable, by: Proposer): MemberTable {
   const { transitions } = table
   if (!transitions.isReopening) {
     if (!transitions.mayCancel(by.name) || !reopens(table, by)) return table
-    // No set is agreed without a member that has not acknowledged, so such a member needs no votes.
+    // No set is agreed without a member that has not acknowledged, so that member can amend the set without votes.
     const mayAmend = transitions.mayExtend(by.name)
     return table.moved(mayAmend ? transitions.amend(membersToKeep(table)) : transitions.requestReopening())
   }

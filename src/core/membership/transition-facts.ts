@@ -40,14 +40,15 @@ export interface Facts {
 }
 
 /**
- * Cancellations are encoded among the proposals, under this transition number, so that a table without any keeps the
- * format of feature level 3.
+ * Cancellations are encoded among the proposals, under this transition number, so that a table without cancellations
+ * keeps the format of feature level 3.
  */
 const CANCELLATION = 0
 
 /**
  * Write-offs are encoded among the acknowledgements, under this prefix, which no member's name can have. Older nodes
- * therefore keep them, merge them in the same order and pass them on, so a write-off never stands in the way of a rollback.
+ * therefore keep them, merge them in the same order and pass them on, so a write-off never stands in the way of a
+ * rollback.
  */
 const WRITE_OFF = 'write-off '
 /** The stages of reopened transitions are encoded in the same way, and for the same reason. */

@@ -1,5 +1,6 @@
 // A mergeable value with which the members change data placement without a leader. Transitions run one at a time. Each
-// is a set of changes and has three steps, and all members complete a step before any starts the next.
+// is a set of changes, called its *set* below, and has three steps, and all members complete a step before any starts
+// the next.
 //
 //   streaming  Changes may still be added. Writes go to the old and new primary replicas, reads to the
 //              old ones. Each member acknowledges once it has all the data that the changes assign to
@@ -15,9 +16,9 @@
 // acknowledgement and agreed on the set. If the member had acknowledged, its removal goes into the next transition and
 // it is no longer awaited. If it was to receive data, the transition is reopened instead (`reopening.ts`).
 //
-// A replacement that is in no set yet can be cancelled. If it enters a set elsewhere at the same moment, the set shrinks
-// again. That is safe for the same reason as growth: the member that cancels never acknowledges the larger set, and the
-// cancellation changes the digest, so that all members acknowledge again.
+// A replacement that is not yet in any transition's set can be cancelled. If another member adds it to a set at the
+// same moment, that set shrinks again. That is safe for the same reason as growth: the member that cancels never
+// acknowledges the larger set, and the cancellation changes the digest, so that all members acknowledge again.
 //
 // Invariants: `merge` is commutative, associative and idempotent, and an agreed set changes only by a reopening.
 
@@ -65,7 +66,7 @@ export class Transitions {
   readonly #joining: readonly string[]
   /** The initial layout, followed by the layout after each committed transition. */
   readonly layouts: readonly RingLayout[]
-  /** The last of them. */
+  /** The current layout, which is the last of `layouts`. */
   readonly layout: RingLayout
   readonly step: TransitionStep
   /** The changes of the current transition. */
@@ -134,7 +135,8 @@ export class Transitions {
     const { proposals, committed } = this.#facts
     invariant(this.mayPropose(by), `${by} is not a ring member`)
     const isAdded = change.type === 'remove' && areInReach && !this.hasAllData(change.name)
-    // Outside a transition, an acknowledgement can only be left from a set that a cancellation has emptied.
+    // Only an acknowledgement of a running transition counts. Outside a transition, it can only be left over from a set
+    // that a cancellation has emptied.
     const hasAcknowledged = this.step === 'streaming' && this.#ackOf(by) !== null
     const isLate = this.isReopening || this.step === 'cutover' || (!isAdded && hasAcknowledged)
     const least = committed + (isLate ? 2 : 1)
@@ -181,7 +183,7 @@ export class Transitions {
     return this.#upcomingChanges.filter(isDeparture).filter(({ replacement }) => replacement !== undefined)
   }
 
-  /** Those of them that are in no transition yet. */
+  /** The `replacements` that the current transition does not carry out. */
   get pendingReplacements(): readonly Departure[] {
     const current = new Set(this.changes.map(textOf))
     return this.replacements.filter((change) => !current.has(textOf(change)))
@@ -195,7 +197,10 @@ export class Transitions {
     return this.#with({ writeOffs: mergeWriteOffs(this.writeOffs, new Map([[storage, writeOff]])) })
   }
 
-  /** Whether any further change would set off a removal, which does not wait for its replacement then. */
+  /**
+   * Whether a removal is waiting for its replacement node. Any further change would start that removal without the
+   * replacement.
+   */
   get hasWaitingRemoval(): boolean {
     return this.pendingReplacements.some(({ type }) => type === 'remove')
   }
@@ -213,13 +218,13 @@ export class Transitions {
     return this.#facts.cancellations.get(name) ?? 0
   }
 
-  /** The change as a new request, which no earlier cancellation applies to. */
+  /** Gives a replacement the member's current serial number, so that no earlier cancellation applies to it. */
   asNewRequest(change: Change): Change {
     const serial = this.cancellationsOf(change.name)
     return isDeparture(change) && change.replacement !== undefined && serial > 0 ? { ...change, serial } : change
   }
 
-  /** Only a member whose acknowledgement every set needs may cancel. */
+  /** Whether the member may cancel a replacement. Only a member whose acknowledgement every set needs may do so. */
   mayCancel(name: string): boolean {
     return this.mayPropose(name) && !this.removed.has(name)
   }
@@ -240,7 +245,9 @@ export class Transitions {
     return stateOf(this.#reopeningStage) !== 'none'
   }
 
-  /** Whether the current transition is being reopened, or has been. Only a node of feature level 7 can take part in it. */
+  /**
+   * Whether the current transition is being reopened, or has been. Only a node of feature level 7 can take part in it.
+   */
   get isReopened(): boolean {
     return this.step !== 'committed' && this.#reopeningStage > 0
   }
@@ -259,7 +266,10 @@ export class Transitions {
     return this.isReopening ? this : this.#with({ reopenings: this.#stagesWith('requested') })
   }
 
-  /** A vote replaces the member's acknowledgement, so it acknowledges every step again after the reopening. */
+  /**
+   * Records a vote to reopen. The vote replaces the member's acknowledgement, so the member acknowledges every step
+   * again after the reopening.
+   */
   vote(name: string, subject: string): Transitions {
     return this.#withAck(name, 'has-all-data', subject)
   }
@@ -276,8 +286,8 @@ export class Transitions {
   }
 
   /**
-   * Adds the deferred removals to the set that is streaming, cancels the replacements of the members in `kept`, and ends
-   * a reopening. All participants must have voted for that, unless the caller `mayExtend` the set.
+   * Adds the deferred removals to the set that is streaming, cancels the replacements of the members in `kept`, and
+   * ends a reopening. All participants must have voted for that, unless the caller `mayExtend` the set.
    */
   amend(kept: readonly string[]): Transitions {
     const cancellations = new Map(this.#facts.cancellations)
@@ -286,7 +296,10 @@ export class Transitions {
     return this.#with({ proposals, cancellations, reopenings: this.#stagesWith('none') })
   }
 
-  /** What a reopening that keeps these members would lead to. It is for predictions, and is never published. */
+  /**
+   * The state after a reopening that cancels the replacements of the members in `kept`. It is for predictions, and is
+   * never published.
+   */
   asIfReopened(kept: readonly string[]): Transitions {
     return this.requestReopening().#with({ acks: new Map() }).undoCutover().amend(kept)
   }
@@ -296,12 +309,14 @@ export class Transitions {
     return [...proposals, ...current.map((change) => ({ transition: committed + 1, change }))]
   }
 
-  /** Whether the others merge no table of this member, and so take none of its proposals. */
+  /** Whether the other members ignore this member's table, and with it the member's proposals. */
   isIgnored(name: string): boolean {
     return this.isBeingRemoved(name) || (this.isReopening && !this.participants.includes(name))
   }
 
-  /** Whether to leave the member's transitions unmerged, because they may hold an agreement or a commit that is void. */
+  /**
+   * Whether to leave the member's transitions unmerged, because they may hold an agreement or a commit that is void.
+   */
   ignores(member: string, theirs: Transitions): boolean {
     if (this.isIgnored(member)) return true
     return theirs.#withoutStepsUndoneIn(this).layouts.length < theirs.layouts.length
@@ -352,7 +367,7 @@ export class Transitions {
     return [...new Set(going.map(({ name }) => name))]
   }
 
-  /** The departures that wait for their replacement, except those of members that go in another way. */
+  /** The departures that wait for their replacement, except for members that another change takes out of the ring. */
   get awaitedReplacements(): readonly Departure[] {
     const { leaving } = this
     const waiting = this.replacements.filter(({ name }) => !leaving.includes(name))
@@ -402,8 +417,8 @@ export class Transitions {
   }
 
   /**
-   * Only current ring members may propose. A joining or departed node could add to a set that the others have agreed
-   * on.
+   * Whether the member may propose changes, which only current ring members may. A joining or departed node could add
+   * to a set that the others have agreed on.
    */
   mayPropose(name: string): boolean {
     return this.#isInCurrentLayout(name)
@@ -437,7 +452,7 @@ export class Transitions {
     if (this.#hasChangesOf(other)) return true
     const mine = this.#withoutStepsUndoneIn(other).#facts
     const theirs = other.#withoutStepsUndoneIn(this).#facts
-    // A side that has built on a commit cannot take it back.
+    // If a reopening voids a transition that one side has already followed with another, the histories cannot merge.
     const hasVoidSet = (one: Facts, { reopenings }: Facts): boolean =>
       one.agreed.some((_, i) => lacksDecision(one.reopenings, reopenings, i + 1))
     if (hasVoidSet(mine, theirs) || hasVoidSet(theirs, mine)) return false
@@ -550,6 +565,7 @@ export class Transitions {
     return new Transitions({ ...this.#facts, proposals: proposals.filter((proposal) => !isMoot(proposal)) })
   }
 
+  /** Advances to the next step if all participants have acknowledged the current one. */
   #concluded(): Transitions {
     if (this.isReopening) return this
     const { agreed, committed, acks } = this.#facts
@@ -571,7 +587,9 @@ function isReplacedBy(one: Change, other: Change): boolean {
   return one.type === 'set' && other.type === 'set' && one.name === other.name && textOf(one) !== textOf(other)
 }
 
-/** Drops completed and cancelled proposals, moves late ones to the next transition, and deduplicates and sorts the rest. */
+/**
+ * Drops completed and cancelled proposals, moves late ones to the next transition, and deduplicates and sorts the rest.
+ */
 function normal(facts: Facts): Facts {
   const { agreed, cancellations } = facts
   const isCancelled = (change: Change): boolean =>
@@ -591,8 +609,8 @@ function normal(facts: Facts): Facts {
 /**
  * Of two sets agreed for the same transition, returns the one with more removals, or null if they belong to different
  * histories. The sets can differ if a member acknowledged and was removed before any remaining member received the
- * acknowledgement. The set that it concluded may have reached nodes that hold no data yet, or no longer do. Ring
- * members have acted on only one of the two.
+ * acknowledgement. The set that this member saw as agreed may have reached nodes that hold no data yet, or no longer
+ * do. Ring members have acted on only one of the two.
  */
 function withMoreRemovals(one: readonly Change[], other: readonly Change[] = one): readonly Change[] | null {
   if (areSame(one, other)) return one

@@ -1,9 +1,10 @@
-// When an operator replaces a member that is dead, the member is *written off* until it is seen again or the replacement is
-// cancelled. A write-off moves no data by itself, and is not part of any digest (../removal/replacements.ts).
+// When an operator replaces a member that is dead, the member is *written off* until it is seen again or the
+// replacement is cancelled. A write-off moves no data by itself, and is not part of any digest
+// (../removal/replacements.ts).
 
 import { MalformedBytes } from '../bytes.ts'
 
-/** In the order in which they override each other. */
+/** The states of a write-off. A later state in this list overrides an earlier one. */
 const STATES = ['unforced', 'forced', 'ended'] as const
 
 export interface WriteOff {
@@ -12,7 +13,7 @@ export interface WriteOff {
   readonly state: (typeof STATES)[number]
 }
 
-/** By storage identity, because a name can join again. */
+/** The write-offs by storage identity, because a name can join again with new storage. */
 export type WriteOffs = ReadonlyMap<string, WriteOff>
 
 /** Returns `mine` itself if `theirs` adds nothing. */

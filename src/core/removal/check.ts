@@ -1,15 +1,17 @@
 // Keeps an unforced removal from discarding the last copy of a write, however late it takes effect.
 //
-// The decision on a request knows only the present. But a removal can wait for an earlier transition, or on the disk of a
-// node that stopped before it told the others. Meanwhile the member can return and take writes that no other has, in a
-// bucket with n=1 or w=1 that did not exist at the request.
+// The decision on a request (`decision.ts`) sees only the cluster's state at that moment. But a removal can be delayed:
+// it may wait for an earlier transition, or stay on the disk of a node that stopped before it told the others.
+// Meanwhile the removed member can return and take writes that no other member has, in a bucket with n=1 or w=1 that
+// did not exist at the time of the request.
 //
-// So every member checks again when a transition streams without the removed members. If they could hold all copies of a
-// write, it syncs with them before it acknowledges, as with a member that leaves, and waits for them if they are down.
+// So every member checks again when a transition streams without the removed members. If the removed members could hold
+// all copies of a write, the checking member syncs with them before it acknowledges, as it would with a member that
+// leaves, and waits for them if they are down.
 //
 // Buckets that are created after the check do not matter, because their writes go to the new replicas too. But a new
-// replica may lose its disk, or an added change may choose another. Both change the digest of the member table, so the
-// check is then repeated for those writes.
+// replica may lose its disk, or an added change may choose another replica. Both change the digest of the member table,
+// so the check is then repeated for those writes.
 
 import type { BucketSettings } from '../membership/bucket-settings.ts'
 import type { MemberRemoval } from '../membership/changes.ts'
@@ -28,7 +30,7 @@ export interface RemovalView {
   readonly reaches: (member: string) => boolean
 }
 
-/** What it knows once every participant has its table, and has sent its own notes and buckets. */
+/** What a member knows once every participant has the same table, and has sent its own notes and buckets. */
 export interface CheckFacts extends RemovalView {
   readonly ring: Ring
   readonly buckets: readonly BucketSettings[]
@@ -40,7 +42,9 @@ export interface CheckResult {
   readonly notes: RemovalNotes
 }
 
-/** The removed members that this member must sync with before it acknowledges, unless a check finds that it need not. */
+/**
+ * The removed members that this member must sync with before it acknowledges, unless a check finds that it need not.
+ */
 export function awaitedRemoved({ self, table, notes }: RemovalView): readonly string[] {
   return membersToCheck(table.transitions).filter((name) => name !== self && !notes.has(notNeeded(table, name)))
 }
@@ -50,7 +54,7 @@ export function countsAsForced({ table, notes }: RemovalView, removal: MemberRem
   return isStillForced(table, removal) && !notes.has(returned(removal))
 }
 
-/** Notes the removed members that are up, and drops obsolete notes. Apply it whenever the table or a link changes. */
+/** Notes the removed members that are up, and drops obsolete notes. Call it whenever the table or a link changes. */
 export function updatedNotes({ table, notes, reaches }: RemovalView): RemovalNotes {
   const { transitions } = table
   const forced = transitions.removals.filter(({ isForced, replacement }) => isForced && replacement !== undefined)
@@ -78,11 +82,11 @@ export function checkRemovals(facts: CheckFacts): CheckResult {
 }
 
 /**
- * The first check. It finds the removed members that may hold the only copies of a write, and those that can hand over
- * their data although only a replacement has named them.
+ * The first check of a removal. It returns the removed members that may hold the only copies of a write. It also
+ * returns those that are up and are removed only as part of a replacement, since they can hand over their data.
  *
- * An operator who forces a removal accepts the loss of what it shares with the removals that are under way. That does
- * not extend to a pending replacement which it merely sets off.
+ * An operator who forces a removal accepts the loss of the writes that only this member and the members already being
+ * removed hold. That consent does not extend to a pending replacement that the removal merely triggers.
  */
 function membersToSyncWith(facts: CheckFacts): readonly string[] {
   const { table, ring, buckets, reaches } = facts
@@ -97,7 +101,10 @@ function membersToSyncWith(facts: CheckFacts): readonly string[] {
   })
 }
 
-/** The repeated check. It finds the members that may have taken writes since they passed, which no other old replica has. */
+/**
+ * The repeated check, for removals that have passed the first. It returns the members that may since have taken writes
+ * which no other old replica has.
+ */
 function holdersOfLateWrites(facts: CheckFacts, passed: readonly string[]): readonly string[] {
   const { table, notes, ring, buckets } = facts
   const wereUp = passed.filter((name) => notes.has(attemptNote('up', table, name)))
@@ -109,15 +116,18 @@ function unforcedAmong(view: RemovalView, members: readonly string[]): readonly 
   return members.filter((name) => !removalsOf(transitions, name).some((removal) => countsAsForced(view, removal)))
 }
 
-/** A removal needs no check if an operator has given up its member's data for good. */
+/**
+ * The removed members that need a check. A removal needs none if an operator has given up its member's data for good.
+ */
 function membersToCheck(transitions: Transitions): readonly string[] {
   const isFinal = ({ isForced, replacement }: MemberRemoval): boolean => isForced && replacement === undefined
   return removedRingMembers(transitions).filter((name) => !removalsOf(transitions, name).some(isFinal))
 }
 
 /**
- * The old replicas that streaming does without. That includes a member whose removal is deferred to the next transition
- * because it has acknowledged: it has the others' writes then, but they may not have its own.
+ * The old replicas that the streaming step does not wait for. They include a member whose removal is deferred to the
+ * next transition because it has acknowledged: that member has the others' writes, but the others may not have its
+ * writes.
  */
 function removedRingMembers(transitions: Transitions): readonly string[] {
   if (transitions.step !== 'streaming') return []

@@ -1,5 +1,5 @@
 // Decides whether a request for a membership change may go ahead, from facts that node/membership/change-guard.ts has
-// gathered.
+// gathered. A change *sets off* a pending replacement if it makes that replacement take effect too (`setOffBy`).
 
 import type { BucketSettings } from '../membership/bucket-settings.ts'
 import { type Change, type MemberRemoval, replacementOf } from '../membership/changes.ts'
@@ -31,9 +31,12 @@ export interface GuardFacts {
 }
 
 /**
- * `stays` names a member that would stay in the ring despite the change. If it is null, `partitions` would lose too many
- * primaries, counting the other members in `away`. `pending` names the members whose waiting removal the change
- * would set off, if that is the cause. `returned` names those that are up, which is a cause by itself.
+ * The refusal of a change that is unsafe.
+ * - `stays` is a member that would stay in the ring despite the change.
+ * - If `stays` is null, `partitions` is the number of partitions that would lose too many primaries, counting the other
+ *   members in `away`.
+ * - `pending` lists the members whose waiting removal the change would set off, if that is the cause.
+ * - `returned` lists the members with a waiting removal that are up, which is a cause by itself.
  */
 export interface QuorumAtRisk {
   readonly type: 'quorum-at-risk'
@@ -47,7 +50,10 @@ export interface QuorumAtRisk {
 export interface ReplacementBegun {
   readonly type: 'replacement-begun'
   readonly name: string
-  /** The node whose removal undoes it, and the members that are too old for that. Null if it has ended. */
+  /**
+   * How to undo the replacement: `newNode` is the node to remove, and `older` lists the members that are too old for a
+   * reopening. Null if the replacement has ended.
+   */
   readonly undo: { readonly newNode: string; readonly older: readonly string[] } | null
 }
 
@@ -82,7 +88,8 @@ export async function judge(facts: GuardFacts, request: readonly Change[], pause
   const changes = request.map((change) => (isReplacementOfAny(change, up) ? asLeave(change) : change))
   const requested = changes.filter((change) => change.type === 'remove')
   const named = requested.filter(({ replacement }) => replacement === undefined).map(({ name }) => name)
-  // A dead member cannot be upgraded. If it kept a waiting removal from being withdrawn, no dead member could be removed.
+  // The feature levels of dead members are ignored, because they cannot be upgraded. If a dead member could keep a
+  // waiting removal from being withdrawn, no dead member could be removed.
   const ignored =
     named.length === 0 ? [] : facts.table.names.filter((name) => named.includes(name) || !up.includes(name))
   const table = withReturns(facts.table, by, up, ignored)
@@ -138,7 +145,10 @@ function basisOf(table: MemberTable, by: Proposer, removals: readonly MemberRemo
   return table.moved(table.transitions.asIfReopened(membersToKeep(table, removals)))
 }
 
-/** A commit needs the acknowledgement of `proposer`. A vote or a lost disk can hide that it has given one. */
+/**
+ * Whether some member may have committed the running transition. A commit needs the acknowledgement of `proposer`, but
+ * a vote or a lost disk can hide that `proposer` has given it.
+ */
 function mayBeCommitted({ transitions }: MemberTable, proposer: string, conditions: GuardFacts['conditions']): boolean {
   if (transitions.step !== 'cutover') return false
   return (
@@ -146,7 +156,10 @@ function mayBeCommitted({ transitions }: MemberTable, proposer: string, conditio
   )
 }
 
-/** Older members would commit a transition whose new replicas are removed, and so drop the last copies. */
+/**
+ * Refuses removals that need a reopening while some members are too old for one. Those members would commit a
+ * transition whose new replicas are removed, and so drop the last copies.
+ */
 function refusalWithoutReopening(table: MemberTable, by: Proposer, removals: readonly MemberRemoval[]): Refusal | null {
   const { transitions } = table
   const members = membersThatCannotReopen(table, by, removals)
@@ -157,9 +170,9 @@ function refusalWithoutReopening(table: MemberTable, by: Proposer, removals: rea
 }
 
 /**
- * Whether a forced removal of all members that were to stay may make a leaving one stay instead. If the leaves were agreed
- * without the removal, the live members would drop their data and exit. That cannot happen while it needs the
- * acknowledgement of the proposer, which from now on acknowledges only sets with the removal.
+ * Whether a forced removal of all members that were to stay may make a leaving one stay instead. If the leaves were
+ * agreed without the removal, the live members would drop their data and exit. That cannot happen while the transition
+ * still needs the acknowledgement of the proposer, which from now on acknowledges only sets with the removal.
  */
 function mayKeepLeavingMember(table: MemberTable, proposer: string, changes: readonly Change[]): boolean {
   const areForced = changes.every((change) => change.type === 'remove' && change.isForced && change.name !== proposer)
@@ -171,8 +184,8 @@ function isReplacementOfAny(change: Change, members: readonly string[]): change 
 }
 
 /**
- * Whether some removal is unforced. If a request removes members itself, its own force decides, because its plan counts
- * the pending removals too.
+ * Whether the safety check applies, because some removal is unforced. If the request itself removes members, only its
+ * own force counts, because its plan includes the pending removals.
  */
 export function isGuarded(
   requested: readonly MemberRemoval[],
@@ -182,7 +195,10 @@ export function isGuarded(
   return requested.length > 0 ? requested.some((removal) => !removal.isForced) : !pending.every(isForced)
 }
 
-/** A replacement that names another new node cancels the earlier one, so it has the limits of a cancellation. */
+/**
+ * A request that names a different new node for the same member cancels the earlier replacement, so it is refused
+ * whenever a cancellation would be.
+ */
 function refusalToSupersede(table: MemberTable, by: Proposer, changes: readonly Change[]): Refusal | null {
   const superseding = changes.find((change) => supersedes(table, change))
   if (superseding === undefined) return null

@@ -1,5 +1,5 @@
-// What a member remembers about the removals in progress (`check.ts`). A note is true for all members, so they copy each
-// other's. Each note names the circumstances in which it holds, and is obsolete once those have changed.
+// What a member remembers about the removals in progress (`check.ts`). A note is true for all members, so members copy
+// each other's notes. Each note names the circumstances in which it holds, and is obsolete once those have changed.
 
 import { type MemberRemoval, textOf } from '../membership/changes.ts'
 
@@ -17,7 +17,9 @@ export type RemovalNote =
   | { readonly type: 'passed'; readonly attempt: Attempt }
   /** The member was up during its removal. Otherwise it has taken no writes since it passed. */
   | { readonly type: 'up'; readonly attempt: Attempt }
-  /** The member of a forced replacement has returned. The force was meant for one that is gone, and no longer counts. */
+  /**
+   * The member of a forced replacement has returned. The force was meant for one that is gone, and no longer counts.
+   */
   | { readonly type: 'returned'; readonly removal: MemberRemoval }
 
 /** An immutable set of notes. */

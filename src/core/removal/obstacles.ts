@@ -7,7 +7,10 @@ import { nodeNameOf } from '../ring/hosts.ts'
 import type { MemberCondition, Prediction } from './prediction.ts'
 import { named } from '../name-list.ts'
 
-/** Partitions differ in size, and stored data takes more space than its live bytes. */
+/**
+ * The safety margin on the space that a member needs for incoming data. Partitions differ in size, and stored data
+ * takes more space than its live bytes.
+ */
 const ROOM_FACTOR = 1.25
 
 interface Room {

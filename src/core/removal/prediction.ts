@@ -12,7 +12,10 @@ import { effectiveQuorum } from '../quorum/level.ts'
 import { partitionId } from '../ring/partition.ts'
 import { Ring } from '../ring/ring.ts'
 
-/** A member is `away` if it does not answer. It is `rebuilding` a lost storage, but not if it only receives partitions. */
+/**
+ * A member is `away` if it does not answer. It is `rebuilding` while it replaces lost storage, but not while it only
+ * receives new partitions.
+ */
 export type MemberCondition = 'complete' | 'resyncing' | 'rebuilding' | 'away' | 'removed'
 
 /** `MemberPlanJson` in `schemas/status.ts` describes the fields. */
@@ -145,8 +148,9 @@ function riskThreshold(levels: readonly Level[], primaries: number): number {
 }
 
 /**
- * The pending replacements that the changes carry out although they do not name them: every pending removal, and each
- * other leave whose replacement joins. Without changes, these are the removals that the running transition needs.
+ * The pending replacements that the changes *set off*, which means that the changes carry them out although they do not
+ * name them: every pending removal, and each other leave whose replacement joins. Without changes, these are the
+ * removals that the running transition needs.
  */
 export function setOffBy(table: MemberTable, changes: readonly Change[]): readonly Departure[] {
   const { step, pendingReplacements } = table.transitions
@@ -206,8 +210,8 @@ export function removesAllThatStay({ transitions }: MemberTable, changes: readon
 export function memberThatMustStay(table: MemberTable, changes: readonly Change[]): string | null {
   const { transitions } = table
   const { next, changes: inProgress, layouts } = transitions
-  // A joining node that died before it had its data can always be removed, or the change would wait for ever. If all ring
-  // members were to leave, one of them then stays.
+  // A joining node that died before it had its data can always be removed, or the change would wait for ever. If all
+  // ring members were to leave, one of them then stays.
   const removesJoiningNode = ({ type, name }: Change): boolean =>
     type === 'remove' &&
     transitions.step === 'streaming' &&
@@ -222,7 +226,8 @@ export function memberThatMustStay(table: MemberTable, changes: readonly Change[
   const removed = removedBy(all, now)
   const removedLater = removedBy(changes, next)
   const isStaying = (change: Change): boolean => {
-    // Leaves on both sides of a network partition can name every member. The one that then stays blocks no other change.
+    // Leaves that were requested on both sides of a network partition can name every member. One member must then stay,
+    // and its leave blocks no other change.
     const wasVoid = !changes.includes(change) && next.ringMembers.some(({ name }) => name === change.name)
     if (change.type === 'leave') return !wasVoid && ringMembers.some(({ name }) => name === change.name)
     if (change.type !== 'remove') return false

@@ -3,12 +3,14 @@
 // A dead member cannot hand over its data, and no change can finish while it is awaited. So its replacement needs a
 // removal. But the new node may come days later, when the member has long returned, and a stored removal would then be
 // carried out on a live member. So the table stores only the intent: a `leave` that waits for the new node, and a
-// write-off of the member. The node that begins a change adds the removal if the member is still written off, under the
-// guard of that moment. Any member that sees it return ends the write-off, and what remains is a plain handover.
+// write-off of the member. The node that begins a change adds the removal if the member is still written off, subject
+// to the safety check at that time (`decision.ts`). Any node that sees the member return ends the write-off, and what
+// remains is a plain handover.
 //
 // The table holds a *waiting removal* instead in two cases: a member is below feature level 5, and so would not add the
 // removal, or a removal was added too late for the transition that needed it. Any change releases a waiting removal
-// (`readyChanges`), so it is turned into the intent when its member returns, or when that transition has ended.
+// (`readyChanges`), so the removal is turned back into the intent when its member returns, or when that transition has
+// ended.
 
 import { type Change, type Departure, isDeparture, type MemberRemoval } from '../membership/changes.ts'
 import type { MemberTable } from '../membership/member-table.ts'
@@ -16,7 +18,10 @@ import { isHeard, withProposal } from '../membership/proposals.ts'
 import type { Proposer } from '../membership/proposer.ts'
 import type { WriteOff } from '../membership/write-offs.ts'
 
-/** An operator forces a replacement for a member that is gone, so the force ends with the write-off. */
+/**
+ * Whether the removal's force still applies. An operator forces a replacement for a member that is gone, so the force
+ * ends with the write-off.
+ */
 export function isStillForced(table: MemberTable, { name, isForced, replacement }: MemberRemoval): boolean {
   return isForced && (replacement === undefined || table.writeOffOf(name)?.state !== 'ended')
 }
@@ -29,7 +34,9 @@ function withWriteOff(table: MemberTable, name: string, state: WriteOff['state']
   return table.moved(table.transitions.writeOff(storage, { request, state }))
 }
 
-/** The removals that a change must bring along, because it would wait for members that are written off. */
+/**
+ * The *due* removals: those that any change must add, because it would otherwise wait for members that are written off.
+ */
 export function dueRemovals(table: MemberTable): readonly MemberRemoval[] {
   const { replacements, removed } = table.transitions
   return replacements
@@ -46,7 +53,7 @@ export function pendingRemovals(table: MemberTable): readonly MemberRemoval[] {
   return [...waitingRemovals(table), ...dueRemovals(table)]
 }
 
-/** The members whose return changes the table. */
+/** The members that are written off or have a waiting removal. If one of them returns, the table must change. */
 export function membersTakenForDead(table: MemberTable): readonly string[] {
   const waiting = waitingRemovals(table).map(({ name }) => name)
   return table.names.filter((name) => table.isWrittenOff(name) || waiting.includes(name))
@@ -104,7 +111,10 @@ export function withCancellation(table: MemberTable, by: string, name: string, s
   return withWriteOff(table.moved(transitions), name, 'ended')
 }
 
-/** Whether the change names another new node than a pending replacement of the same member, and so cancels that. */
+/**
+ * Whether the change names a different new node than a pending replacement of the same member, and so cancels that
+ * replacement.
+ */
 export function supersedes({ transitions }: MemberTable, change: Change): boolean {
   if (!isDeparture(change) || change.replacement === undefined) return false
   return transitions.replacements.some(
@@ -126,7 +136,8 @@ function withChange(given: MemberTable, by: Proposer, change: Change): MemberTab
   if (change.type !== 'remove' || change.replacement === undefined || !storesIntents(by, name))
     return withNewRequest(table, by, change)
   const writtenOff = withWriteOff(table, name, change.isForced ? 'forced' : 'unforced')
-  // A removal that is running is never due again, so this request must bring its force to that removal itself.
+  // A running removal is not derived from the write-off again, so this request proposes the removal itself, with its
+  // force.
   return withNewRequest(writtenOff, by, table.transitions.isBeingRemoved(name) ? change : asLeave(change))
 }
 
@@ -137,7 +148,10 @@ export function withDueRemovals(table: MemberTable, by: Proposer, approved: read
   return removals.reduce((after, removal) => withProposal(after, by, removal), table)
 }
 
-/** Whether every member can add a due removal. The dead member need not, because it never adds its own. */
+/**
+ * Whether a replacement may be stored as an intent, which requires that every member can add a due removal. The dead
+ * member need not, because it never adds its own.
+ */
 function storesIntents(by: Proposer, dead: string): boolean {
   return by.membersWithout('writeOffs').every((name) => name === dead)
 }

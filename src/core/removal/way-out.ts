@@ -1,5 +1,5 @@
-// Chooses what to advise when a change is refused as unsafe. Force comes last: an operator who reads the refusal acts
-// some time later, and a join that has committed by then has left its keys only on the new node.
+// Chooses what to advise when a change is refused as unsafe. Force is the last resort: an operator who reads the
+// refusal acts some time later, and a join that has committed by then has left its keys only on the new node.
 
 import type { BucketTable } from '../membership/bucket-entries.ts'
 import type { MemberRemoval } from '../membership/changes.ts'
@@ -13,14 +13,17 @@ export interface OnlyCopies {
   readonly factors: readonly number[]
   /** The configured buckets with those replication factors. */
   readonly buckets: readonly string[]
-  /** Whether other members have all of them until the running change commits. */
+  /**
+   * Whether the loss occurs only if the running change commits first, because until then the old replicas have all
+   * these partitions.
+   */
   readonly isAfterCommit: boolean
 }
 
 export type WayOut =
   /** The member is up. `isLast` says that no other member stays to take its data. */
   | { readonly type: 'leave'; readonly member: string; readonly isChanging: boolean; readonly isLast: boolean }
-  /** The member is up, and departs already. */
+  /** The member is up, and is already leaving. */
   | { readonly type: 'wait'; readonly member: string }
   /** The members are down. The removal may be safe once the members in `alsoDown` are back. */
   | {
@@ -40,7 +43,7 @@ export interface WayOutFacts {
   readonly configured: BucketTable
 }
 
-/** `pending` are the removals that the change would set off. */
+/** Chooses the advice for a refused change. `pending` are the removals that the change would set off. */
 export function wayOutOf(
   facts: WayOutFacts,
   requested: readonly MemberRemoval[],

@@ -1,5 +1,5 @@
-// A map from partition ids. A write looks up its partition in several of these, and an array lookup misses the
-// processor's cache far less often than one in a `Map`.
+// A map whose keys are partition ids, backed by arrays. A write looks up its partition in several of these maps, and an
+// array lookup misses the processor's cache far less often than a `Map` lookup.
 
 import { type PartitionId, partitionOf, REPLICAS_MAX, replicationOf } from './partition.ts'
 

@@ -23,7 +23,7 @@ export function partitionId(partition: number, n: number): PartitionId {
   return partition * 16 + n
 }
 
-/** 0..Q−1 */
+/** The partition's number, from 0 to Q−1. */
 export function partitionOf(id: PartitionId): number {
   return id >>> 4
 }

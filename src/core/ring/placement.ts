@@ -56,7 +56,10 @@ export function* placementSteps(
   return primaries
 }
 
-/** A cached placement may come from a peer or a file. It is recomputed unless each partition has n distinct members. */
+/**
+ * Whether a cached placement is valid for the layout. It may come from a peer or a file. It is recomputed unless each
+ * partition has n distinct members.
+ */
 function fits(placement: Primaries | undefined, { ringMembers: { length } }: RingLayout, n: number): boolean {
   const isValid = (primaries: readonly number[]): boolean =>
     primaries.length === Math.min(n, length) &&
@@ -65,7 +68,10 @@ function fits(placement: Primaries | undefined, { ringMembers: { length } }: Rin
 }
 
 const remembered = new Map<string, Primaries>()
-/** Enough for the replication factors in use, times the two or three placements of a transition. */
+/**
+ * The most placements that are cached: enough for the replication factors in use, times the two or three placements of
+ * a transition.
+ */
 const REMEMBERED_MAX = 64
 /** Only the last steps of a history are cached; earlier ones would evict entries that are in use. */
 const LAST_REMEMBERED = 3

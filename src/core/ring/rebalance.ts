@@ -1,6 +1,10 @@
 // Computes one step of placement: it moves replicas along shortest augmenting paths until every member has its fair
 // share (`shares.ts`). Members are identified by index.
 //
+// A path is a chain of *hops*, each of which passes one partition from one member to the next. A hop is an *extra move*
+// if it adds a replica that has to be copied. It is free if the giver received the partition only in this change, or if
+// the taker held it before.
+//
 // Invariant: the primary replicas of a partition are distinct and spread across the zones. Any change to the results of
 // this file is a format change; see `VERSION` in `placement.ts`.
 
@@ -17,8 +21,8 @@ export const GONE = -1
 const SLACK = 1
 
 /**
- * An instance is used once. The code runs rarely and so mostly before the JIT has optimized it, which is why the
- * per-partition work avoids allocations and redundant checks.
+ * One step of placement. An instance is used once. The code runs rarely and so mostly before the JIT has optimized it,
+ * which is why the per-partition work avoids allocations and redundant checks.
  */
 export class Rebalance {
   /** The member indexes 0, 1, … */
@@ -34,8 +38,8 @@ export class Rebalance {
   /** Each member's partitions, unordered. */
   readonly #held: number[][]
   /** For each partition, the number of replicas assigned in this change. */
-  readonly #joiningNodes: number[] = []
-  #joiningNodesInAll = 0
+  readonly #newReplicas: number[] = []
+  #newReplicasInAll = 0
   /** Cached results of `#reachableWithoutMoves`, cleared when the placement changes. */
   readonly #reachable = new Map<number, ReadonlySet<number>>()
 
@@ -55,7 +59,7 @@ export class Rebalance {
   from(before: Primaries): Primaries {
     for (const [partition, primaries] of before.entries()) {
       this.#before.push(primaries)
-      this.#joiningNodes.push(0)
+      this.#newReplicas.push(0)
       this.#primaries.push(primaries.filter((primary) => primary !== GONE))
       for (const primary of this.#primaries[partition] as number[]) this.#give(primary, partition)
     }
@@ -196,28 +200,28 @@ export class Rebalance {
 
   /** Undoes an unnecessary move by restoring a previous replica, if the load can be rebalanced without extra moves. */
   #takeBack(partition: number): void {
-    if (this.#joiningNodes[partition] === 0) return
+    if (this.#newReplicas[partition] === 0) return
     const primaries = this.#primaries[partition] as readonly number[]
     for (const old of this.#before[partition] as readonly number[]) {
       if (old === GONE || primaries.includes(old)) continue
-      const joiningNode = primaries.find(
+      const newReplica = primaries.find(
         (primary) => !this.#wasPrimary(primary, partition) && this.#mayReplace(primaries, primary, old),
       )
-      if (joiningNode === undefined) continue
+      if (newReplica === undefined) continue
       const isFull = this.#surplus(old) >= 0
-      const isShort = this.#spare(joiningNode) <= 0
-      if (isFull && isShort && !this.#reachableWithoutMoves(old).has(joiningNode)) continue
+      const isShort = this.#spare(newReplica) <= 0
+      if (isFull && isShort && !this.#reachableWithoutMoves(old).has(newReplica)) continue
       const givers = isFull ? [old] : this.#members.filter((member) => member === old || this.#spare(member) > 0)
       const takers = isShort
-        ? [joiningNode]
-        : this.#members.filter((member) => member === joiningNode || this.#surplus(member) < 0)
+        ? [newReplica]
+        : this.#members.filter((member) => member === newReplica || this.#surplus(member) < 0)
       if (!givers.some((giver) => takers.some((taker) => this.#reachableWithoutMoves(giver).has(taker)))) continue
-      this.#replace(partition, joiningNode, old)
+      this.#replace(partition, newReplica, old)
       const path = givers.some((giver) => takers.includes(giver)) ? [] : this.#path(givers, takers, 0)
       if (path) {
         this.#walk(path)
         this.#reachable.clear()
-      } else this.#replace(partition, old, joiningNode)
+      } else this.#replace(partition, old, newReplica)
     }
   }
 
@@ -286,18 +290,18 @@ export class Rebalance {
   *#hopsFrom(from: number, isMove: boolean, reached: ReadonlyMap<number, Hop | null>): IterableIterator<Hop> {
     const held = this.#heldBy(from)
     const first = this.#rng.below(Math.max(1, held.length))
-    if (!isMove && this.#joiningNodesInAll === 0) return
+    if (!isMove && this.#newReplicasInAll === 0) return
     // Two hops in the same partition could overfill a zone.
     const onTheWay = pathTo(reached.get(from) ?? null, reached).map((hop) => hop.partition)
     for (let i = 0; i < held.length && reached.size < this.#members.length; i++) {
       const partition = held[(first + i) % held.length] as number
-      if (!isMove && this.#joiningNodes[partition] === 0) continue
-      const isJoiningNode = !this.#wasPrimary(from, partition)
-      if (isMove && isJoiningNode) continue
+      if (!isMove && this.#newReplicas[partition] === 0) continue
+      const isNewReplica = !this.#wasPrimary(from, partition)
+      if (isMove && isNewReplica) continue
       if (onTheWay.includes(partition)) continue
       const primaries = this.#primaries[partition] as number[]
       for (const to of this.#members) {
-        if (reached.has(to) || (isJoiningNode || this.#wasPrimary(to, partition)) === isMove) continue
+        if (reached.has(to) || (isNewReplica || this.#wasPrimary(to, partition)) === isMove) continue
         if (this.#mayReplace(primaries, from, to)) yield { partition, from, to }
       }
     }
@@ -323,8 +327,8 @@ export class Rebalance {
 
   #count(primary: number, partition: number, by: 1 | -1): void {
     if (this.#wasPrimary(primary, partition)) return
-    this.#joiningNodes[partition] = (this.#joiningNodes[partition] as number) + by
-    this.#joiningNodesInAll += by
+    this.#newReplicas[partition] = (this.#newReplicas[partition] as number) + by
+    this.#newReplicasInAll += by
   }
 
   #wasPrimary(member: number, partition: number): boolean {

@@ -31,7 +31,7 @@ const NOBODY: readonly string[] = []
 export class Ring {
   /** The number of partitions (Q). */
   readonly partitions: number
-  /** Sorted. */
+  /** The names of the members in the current and the pending layout, sorted. */
   readonly members: readonly string[]
   /** Null if no membership change is in progress. */
   readonly pending: PendingLayout | null
@@ -73,7 +73,10 @@ export class Ring {
     return placementBytes(this.#history, this.partitions, n)
   }
 
-  /** Computes that placement one layout at a time. Afterwards the first lookup with this n replays no history. */
+  /**
+   * Computes the placement for replication factor n, one layout at a time. Afterwards the first lookup with this n
+   * replays no history.
+   */
   placementSteps(n: number): Iterator<void> {
     return placementSteps(this.#history, this.partitions, n)
   }
@@ -99,7 +102,10 @@ export class Ring {
     return this.#placed(id)
   }
 
-  /** Ids also come from peers and from files, so one that this ring lacks is an error and not a broken invariant. */
+  /**
+   * Looks up a partition's replicas. Ids also come from peers and from files, so an id that this ring lacks is an error
+   * and not a broken invariant.
+   */
   #placed(id: PartitionId): PlacedPartition {
     const n = replicationOf(id)
     const placed = n === 0 ? undefined : this.#placedFor(n)[partitionOf(id)]
