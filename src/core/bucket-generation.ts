@@ -1,9 +1,9 @@
-// Deleting or clearing a bucket starts a new generation, and so does creating it with a member absent. The code calls every
-// earlier generation *deleted*.
+// Deleting or clearing a bucket starts a new generation, and so does creating it with a member absent. The code calls
+// every earlier generation *deleted*.
 //
-// Each generation has its own stored name, which replaces the
-// bucket's name once a request has entered the coordinator: in peer requests, records, hints and anti-entropy pages. Data
-// of a deleted generation therefore cannot reach a later one, however late it arrives and whatever a crash leaves behind.
+// Each generation has its own stored name, which replaces the bucket's name once a request has entered the coordinator:
+// in peer requests, records, hints and anti-entropy pages. Data of a deleted generation therefore cannot reach a later
+// one, however late it arrives and whatever a crash leaves behind.
 //
 // Invariants: generation 0 is stored under the bucket's plain name, and no valid bucket name has a generation suffix.
 

@@ -6,7 +6,7 @@
 //
 // Invariant: the memory held is proportional to the bytes that have arrived.
 
-/** A shorter piece is copied. */
+/** The shortest piece that is kept as it is. A shorter piece is copied. */
 const KEPT_BYTES_MIN = 16 << 10
 const NOTHING: Buffer = Buffer.alloc(0)
 
@@ -14,7 +14,7 @@ export class ByteCollector {
   /** The bytes before those in `#open`. */
   #pieces: Buffer[] = []
   #pieceMemoryBytes = 0
-  /** Takes the small pieces. */
+  /** The growing buffer into which small pieces are copied. */
   #open = NOTHING
   #openBytes = 0
   #length = 0
@@ -69,7 +69,10 @@ export class ByteCollector {
   }
 }
 
-/** A piece keeps its whole buffer alive, so it must fill at least half of that. */
+/**
+ * Whether to keep the piece instead of copying it. A kept piece holds its whole underlying buffer in memory, so it must
+ * fill at least half of that buffer.
+ */
 function isWorthKeeping(piece: Buffer): boolean {
   return piece.length >= KEPT_BYTES_MIN && 2 * piece.length >= piece.buffer.byteLength
 }

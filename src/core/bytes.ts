@@ -55,7 +55,10 @@ export function whole(bytes: Uint8Array | Split): Uint8Array {
   return bytes instanceof Split ? Buffer.concat([bytes.head, bytes.tail]) : bytes
 }
 
-/** Copies bytes that may be overwritten, for the time of a request (see `owned.ts`). A tail is immutable and shared. */
+/**
+ * Copies bytes that may be overwritten, so that they last for the duration of a request (see `owned.ts`). A tail is
+ * immutable and shared.
+ */
 export function kept(bytes: Buffer | Split): Buffer | Split {
   return bytes instanceof Split ? new Split(Buffer.from(bytes.head), bytes.tail) : Buffer.from(bytes)
 }

@@ -1,11 +1,13 @@
-// How far a feed's event ids (`watch/event-ids.ts`) lag behind its cursor. Streams and purge floors allow for that.
+// Bounds how far the event ids of a change feed (`watch/event-ids.ts`) lag behind the feed's cursor. Streams and purge
+// floors both allow for this lag.
 
 /** The least time between two cursors that a stream saves as its own. */
 export const EVENT_ID_INTERVAL_MS = 3000
 
 /**
- * How far an event id may be behind a consumer that has caught up. Tombstones are kept that much longer. It is a
- * sixteenth of `changesSeconds`, and up to a quarter in a brief feed, which would otherwise save cursors all the time.
+ * How far an event id may be behind a consumer that has caught up. Tombstones are kept that much longer. The lag is a
+ * sixteenth of `changesSeconds`. If `changesSeconds` is small, it is up to a quarter, because streams would otherwise
+ * save cursors all the time.
  */
 export function eventIdLagMs(changesSeconds: number): number {
   const periodMs = changesSeconds * 1000

@@ -1,4 +1,4 @@
-// Parses JSON that is to be written again with the digits that it had.
+// Parses JSON so that it can be serialized again without changing the digits of any number.
 
 const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => object }
 

@@ -1,14 +1,14 @@
 // The feature level that introduced each field, behaviour and stored form that older nodes lack. The level of a whole
-// message stands in `protocol/message-table.ts`, and `protocol/feature-support.ts` says how to ask for either.
+// message is in `protocol/message-table.ts`, and `protocol/feature-support.ts` says how to ask for either.
 //
-// A cluster is upgraded one node at a time, and a node may be rolled back. So every node advertises the level of its build
-// (cluster/feature-levels.ts). A message is sent only to a member that has its level, and a stored form is used only once
-// all members have it. The level of a released feature never changes.
+// A cluster is upgraded one node at a time, and a node may be rolled back. So every node advertises the level of its
+// build (cluster/feature-levels.ts). A message is sent only to a member that has its level, and a stored form is used
+// only once all members have it. The level of a released feature never changes.
 
 /** The level of this build. Raise it with the first feature that is added after a release. */
 export const FEATURE_LEVEL = 8
 
-/** Release 0.1.0 advertises no level. A member also counts as this level for as long as its own is not known. */
+/** Release 0.1.0 advertises no level. A member also counts as this level for as long as its own level is unknown. */
 export const NO_FEATURE_LEVEL = 0
 
 export const LEVEL_OF = {
@@ -41,7 +41,9 @@ export const LEVEL_OF = {
   heldUpIncrements: 2,
   /** An older peer closes a replaced link while requests are still waiting on it. */
   linkRenewal: 2,
-  /** The steps `program` and `clear`, the fields `revision` and `needsString`, Redis scripts, and commands in caches. */
+  /**
+   * The steps `program` and `clear`, the fields `revision` and `needsString`, Redis scripts, and commands in caches.
+   */
   programs: 2,
   /** A replica may answer that it is resyncing. */
   resync: 2,
@@ -55,7 +57,7 @@ export const LEVEL_OF = {
   purgeFloors: 2,
 
   // Release 0.4.0.
-  /** An older member takes a binary key in a Redis script for a second key. */
+  /** An older member treats a binary key in a Redis script as a second key. */
   binaryScriptKeys: 3,
   /** Concurrent changes of a bucket merge setting by setting. */
   bucketEdits: 3,
@@ -71,7 +73,7 @@ export const LEVEL_OF = {
   rollovers: 3,
   /** A scan may ask for bootstrapping partitions too. */
   salvageScans: 3,
-  /** Redis sets and sorted sets. An older member has only hashes, and would take these values for strings. */
+  /** Redis sets and sorted sets. An older member has only hashes, and would treat these values as strings. */
   sets: 3,
   /** An older peer closes the link on a heartbeat with `slowness`. */
   slowness: 3,
@@ -89,7 +91,7 @@ export const LEVEL_OF = {
   pace: 4,
   /** Members take part in a rollover that keeps the generation. */
   sameGenerationRollovers: 4,
-  /** The request for the bucket table of a member that has no open promise for a rollover. */
+  /** The request for a member's bucket table that it refuses while it has an open promise for a rollover. */
   settledTables: 4,
 
   // Release 0.6.0.
@@ -103,9 +105,11 @@ export const LEVEL_OF = {
   snapshotRounds: 5,
   /** An older node keeps the write-off of a dead member, but adds no removal when it begins a change. */
   writeOffs: 5,
-  /** A command's token may have its client's number and floor. An older node would apply a late copy below the floor. */
+  /**
+   * A command's token may have its client's number and floor. An older node would apply a late copy below the floor.
+   */
   writeNumbers: 5,
-  /** A scan may ask for a count of each partition instead of its keys. */
+  /** A scan may ask for the number of keys in each partition instead of the keys. */
   scanCounts: 5,
 
   // Release 0.7.0.
@@ -115,7 +119,10 @@ export const LEVEL_OF = {
   // Release 0.8.0.
   /** The cursor of a delete by prefix may say that hints were pending. An older node refuses such a cursor. */
   hintsInCursors: 7,
-  /** Anti-entropy may compare permanent roots. An older member would take one for a difference, and walk the trees. */
+  /**
+   * Anti-entropy may compare permanent roots. An older member would mistake a permanent root for a difference, and walk
+   * the trees.
+   */
   permanentRoots: 7,
   /** A transition is reopened when a new replica is removed. An older member would commit it. */
   reopening: 7,

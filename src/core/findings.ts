@@ -1,5 +1,6 @@
-// The findings that a node reports about the cluster's health. A new kind needs a row here, a rule that calls `finding`,
-// and a row in the table of docs/operations/monitoring.md. `server/node/status/health.ts` collects the rules.
+// The findings that a node reports about the cluster's health. A new kind needs a row here, a rule that calls
+// `finding`, and a row in the table of docs/operations/monitoring.md. `server/node/status/health.ts` collects the
+// rules.
 
 /** Worst first. */
 export const SEVERITIES = ['critical', 'warning', 'info'] as const
@@ -7,7 +8,10 @@ export type Severity = (typeof SEVERITIES)[number]
 
 interface Kind {
   readonly severity: Severity
-  /** Whether the sentences are also in `warnings`, which some programs expect to be empty while one member is down. */
+  /**
+   * Whether the finding's text also appears in the status field `warnings`. Some programs expect that field to be empty
+   * while one member is down.
+   */
   readonly isInWarnings: boolean
 }
 
@@ -86,7 +90,10 @@ export function warningsOf(findings: readonly Finding[]): string[] {
   return findings.filter(({ code }) => FINDING_KINDS.get(code)?.isInWarnings ?? true).map(textOf)
 }
 
-/** Also drops repetitions. Several members may report the same finding, and an older one does so with other advice. */
+/**
+ * Sorts findings by severity and drops duplicates. Several members may report the same finding, and an older member
+ * reports it with different advice.
+ */
 export function worstFirst(findings: readonly Finding[]): Finding[] {
   const codes = [...FINDING_KINDS.keys()]
   const coded = findings.filter(({ code }) => code !== 'older-member-warning')

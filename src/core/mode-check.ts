@@ -1,5 +1,5 @@
-// Tells whether a stored version can belong to a bucket of a given mode. A record does not name its mode, and `siblings`
-// and `lww` store the same, so this can only rule modes out.
+// Tells whether a stored version can belong to a bucket of a given mode. A record does not name its mode, and
+// `siblings` and `lww` store versions in the same form, so the check can only rule modes out.
 
 import { decodeRegister } from './atomic/register.ts'
 import { MalformedBytes } from './bytes.ts'
@@ -10,7 +10,7 @@ import { SET } from './data-types/collection.ts'
 import { COUNTER } from './data-types/counter.ts'
 import { isForeign } from './data-types/data-type.ts'
 
-/** The version must be live. */
+/** Whether a bucket of this mode could have stored the version, which must be live. */
 export function fitsMode(version: Version, mode: ConflictMode): boolean {
   const isPlain = mode === 'siblings' || mode === 'lww'
   if (version.content === null || isReferenced(version)) return isPlain

@@ -36,7 +36,10 @@ export class WordHash {
     this.add(first, second)
   }
 
-  /** Adds 16 hex digits as `addActor` does. A key has so many token ids that they would empty the cache of actors. */
+  /**
+   * Adds 16 hex digits as `addActor` does. It bypasses the cache of actors, which the many token ids of a key would
+   * flush.
+   */
   addTokenId(id: string): void {
     this.add(wordOfDigits(id, 0), wordOfDigits(id, 8))
   }

@@ -1,14 +1,17 @@
-// A client may number its writes, as in RIFL (Lee et al., SOSP 2015), so that a key need not remember the results that the
-// client already has.
+// A client may number its writes, as in RIFL (Lee et al., SOSP 2015), so that a key need not remember the results that
+// the client already has.
 
 export interface WriteNumber {
   /** 16 hex digits that identify one client. */
   readonly client: string
-  /** It rises from one write of the client to the next, on whatever key. All attempts of a write have the same. */
+  /**
+   * The client's sequence number, which rises with each of its writes to any key. All attempts of one write have the
+   * same number.
+   */
   readonly number: number
   /**
-   * The client has stopped asking about its writes of this key with lower numbers. Such a write can therefore only be a
-   * late copy, and may be refused. It is at most `number`.
+   * The number below which the client no longer retries its writes of this key. A write with a lower number can
+   * therefore only be a delayed duplicate, and may be refused. The floor is at most `number`.
    */
   readonly floor: number
 }
