@@ -1,9 +1,9 @@
 // The encoding of a result window (`result-window.ts`): entries of 26 bytes, oldest first. They stay encoded, because a
 // round may copy thousands and reads few.
 //
-//   result     id 8 B     | fingerprint 3 B | 2·status + existed | tick 2 B | revision mod 2^32 | integer or version 8 B
-//   numbering  client 8 B | 0 0 0           | 255                | tick 2 B | number 6 B | floor 6 B
-//   unabridged 0 …        | 0 0 0           | 254                | tick 2 B | 0 …
+//   result     id 8 B     | fingerprint 3 B | 2 × status + existed | tick 2 B | revision mod 2^32 | sum or version 8 B
+//   numbering  client 8 B | 0 0 0           | 255                  | tick 2 B | number 6 B | floor 6 B
+//   unabridged 0 …        | 0 0 0           | 254                  | tick 2 B | 0 …
 //
 // A *numbering* follows the result of a numbered write, and records the write's number and its client's floor. An
 // *unabridged* entry marks a window that has pushed out no result early. A node below feature level 5 treats both kinds
