@@ -1,7 +1,12 @@
-// The cursor of a change feed: for each partition, the dots whose changes the consumer has. Dots mean the same on every
-// replica, so any node can continue from it.
+// The cursor of a change feed, and its encoding. For each partition, the cursor holds a vector clock: the dots of the
+// writes that the consumer has received. A dot means the same on every replica, so any node can continue from a cursor.
 //
-// Invariant: a dot is added only after every key has been examined on some replica that had it.
+// The cursor advances in passes. A pass scans the keys of one partition in order, and reports those that have dots
+// which the cursor lacks. It can span several pages, and each page may use a different replica. When the pass ends, the
+// cursor gains the dots that all of those replicas had.
+//
+// Invariant: a dot joins the cursor only after every key of its partition has been examined on a replica that had the
+// dot.
 
 import { deflateSync, inflateSync } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'
@@ -11,55 +16,75 @@ import { hashOfFields, hexOf } from '../../core/hash64.ts'
 import { KEY_BYTES_MAX } from '../../support/protocol/fields.ts'
 import { NAME_BYTES } from './cursor-store.ts'
 
-/** The consumer's position in one partition. A pass is one scan over the partition's keys. */
+/** The consumer's position in one partition. */
 export interface Progress {
-  /** The dots that the consumer has. Null until the first pass has ended. */
+  /** The dots of the writes that the consumer has received. Null until the first pass has ended. */
   readonly seen: DotSet | null
-  /** A pass that a full page interrupted: its last key, and the dots that all replicas used in it had. */
+  /**
+   * The unfinished pass, or null between passes. `after` is the last key that it has examined, and `clock` is the
+   * intersection of the partition clocks of the replicas that it has used.
+   */
   readonly pass: { readonly after: string; readonly clock: DotSet } | null
 }
 
 export interface FeedCursor {
-  /** The position in each partition of the shard. */
+  /** The position in each partition that the consumer reads: all partitions, or those of its shard. */
   readonly partitions: readonly Progress[]
-  /** The index at which the next page begins, so that busy partitions do not starve the others. */
+  /** The index in `partitions` at which the next page begins. It rotates, so that busy partitions starve no others. */
   readonly next: number
 }
 
+/** A reference to a cursor that the cluster stores (`cursor-store.ts`). */
 export interface SavedCursor {
+  /** The hash under which the cursor is stored. */
   readonly name: string
   /** The wall time at which a stream was at this cursor. */
   readonly atMs: number
+  /** Whether that stream had no further changes to read at the time. */
   readonly isCaughtUp: boolean
 }
 
-/** Stands for a cursor that is too long for a header. See `event-ids.ts`. */
+/**
+ * The id of a stream's event, if the cursor itself is too long for a header. It refers to up to two stored cursors: the
+ * stream's `own`, and an older one that is `shared` among streams and stays available longer. See `event-ids.ts`.
+ */
 export interface EventId {
   readonly own: SavedCursor | null
   readonly shared: SavedCursor | null
 }
 
-/**
- * Identifies a feed. A cursor is valid only for the same `question` (bucket, prefix, shard) and `source` (cluster,
- * generation, epoch).
- */
+/** Identifies the feed that a cursor belongs to. An encoded cursor holds a hash of `question` and one of `source`. */
 export interface FeedIdentity {
+  /** What the consumer asked for: the bucket, prefix and shard. A cursor for another question is a `bad-cursor`. */
   readonly question: readonly string[]
+  /**
+   * Where the dots come from: the cluster, the bucket's generation and the feed epoch. A cursor from another source has
+   * expired.
+   */
   readonly source: readonly string[]
+  /** The number of partitions that the consumer reads. */
   readonly partitions: number
 }
 
+/** The first byte of the encoding, which says what follows. */
 const FORMAT = { cursor: 1, eventId: 2 }
+/** The size limit of a cursor after decompression. */
 const BYTES_MAX = 16 << 20
 /**
- * Limits the intervals in all clocks of a cursor. A size limit is not enough: one character can inflate to hundreds of
- * intervals. In the cursors that nodes make, an interval takes a character or more unless the clocks are nearly equal.
+ * Limits the number of counter intervals in all clocks of a cursor: `base`, plus `perChar` for each character of its
+ * text, up to `max`. A size limit is not enough: one character can inflate to hundreds of intervals. In the cursors
+ * that nodes make, an interval takes a character or more unless the clocks are nearly equal.
  */
 const INTERVALS = { base: 1 << 17, perChar: 16, max: 1 << 20 }
-/** Limits the different actors of a cursor, because a new actor is slow to decode. A member has a few that are not retired. */
+/**
+ * Limits the number of distinct actors in a cursor, because each new actor is slow to decode. Real cursors have only a
+ * few unretired actors for each member.
+ */
 const ACTORS_MAX = 1 << 14
-const STARTED = 1
+// The flags of an encoded `Progress`, which say whether it has `seen` and `pass`.
+const HAS_SEEN = 1
 const IN_PASS = 2
+// The first byte of an encoded `SavedCursor`.
 const ABSENT = 0
 const BEHIND = 1
 const CAUGHT_UP = 2
@@ -69,7 +94,10 @@ export function newCursor({ partitions }: FeedIdentity): FeedCursor {
   return { partitions: Array.from({ length: partitions }, () => ({ seen: null, pass: null })), next: 0 }
 }
 
-/** Records one replica's part of a pass. `after` is the last key examined, or null if the pass has ended. */
+/**
+ * Returns the position after one replica has scanned a part of the partition. `clock` is that replica's partition
+ * clock. `after` is the last key that it examined, or null if the pass has ended.
+ */
 export function advance(progress: Progress, clock: DotSet, after: string | null): Progress {
   const common = progress.pass ? progress.pass.clock.intersect(clock) : clock
   if (after !== null) return { seen: progress.seen, pass: { after, clock: common } }
@@ -92,7 +120,7 @@ export function encodeCursor(cursor: FeedCursor | EventId, { question, source, p
 function writeProgress(writer: ByteWriter, { partitions, next }: FeedCursor): void {
   writer.varint(next)
   for (const { seen, pass } of partitions) {
-    writer.u8((seen ? STARTED : 0) | (pass ? IN_PASS : 0))
+    writer.u8((seen ? HAS_SEEN : 0) | (pass ? IN_PASS : 0))
     seen?.encode(writer)
     pass?.clock.encode(writer)
     if (pass) writer.text(pass.after)
@@ -137,7 +165,7 @@ export function decodeCursor(
     const readClock = clockReader(reader, text.length)
     const partitions = Array.from({ length: identity.partitions }, (): Progress => {
       const flags = reader.u8()
-      const seen = flags & STARTED ? readClock() : null
+      const seen = flags & HAS_SEEN ? readClock() : null
       return { seen, pass: flags & IN_PASS ? { clock: readClock(), after: reader.text() } : null }
     })
     reader.end()
@@ -163,7 +191,10 @@ function clockReader(reader: ByteReader, cursorChars: number): () => DotSet {
   }
 }
 
-/** A cursor as it is stored. It names no feed, so that equal positions of different feeds have equal bytes. */
+/**
+ * Encodes a cursor for `cursor-store.ts`. The feed's identity and `next` are left out, so that equal positions have
+ * equal bytes, even in different feeds.
+ */
 export function encodePositions({ partitions }: FeedCursor): Uint8Array {
   return Buffer.from(encodeCursor({ partitions, next: 0 }, { ...NO_FEED, partitions: partitions.length }), 'base64url')
 }
