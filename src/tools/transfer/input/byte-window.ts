@@ -57,7 +57,7 @@ export class ByteWindow {
     return bytes.subarray(0, length)
   }
 
-  /** Like `consume`, for bytes that are known to be one line with its LF or CRLF, and not an empty one. */
+  /** A faster `consume`, for bytes that are known to be exactly one non-empty line with its LF or CRLF. */
   consumeLine(length: number): void {
     this.line++
     this.#isAfterReturn = false

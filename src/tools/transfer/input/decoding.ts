@@ -61,12 +61,12 @@ export async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator
 
 async function headOf(window: ByteWindow): Promise<string> {
   await window.fillTo(HEAD_BYTES)
-  // Input from a pipe may come slowly, so only what may be an RDB file is waited for.
+  // A pipe may be slow, so wait for more bytes only if the input starts like a Redis snapshot (RDB).
   if (/^(?:REDI|VALK)/.test(window.bytes.toString('latin1', 0, HEAD_BYTES))) await window.fillTo(RDB_HEAD_BYTES)
   return window.bytes.toString('hex', 0, RDB_HEAD_BYTES)
 }
 
-/** Text has no zero bytes, except in UTF-16, where they are the high bytes of ASCII characters. */
+/** Tells UTF-16 from UTF-8. Text has no zero bytes, except in UTF-16, where they are the high bytes of ASCII. */
 function guessEncoding(head: Buffer): string {
   const zero = head.subarray(0, 64).indexOf(0)
   if (zero < 0) return 'utf-8'

@@ -18,7 +18,10 @@ const FORMATS = [
   },
 ]
 
-/** Takes one entry, or etcd's object around the entries. Returns null for anything else. */
+/**
+ * Returns advice on how to convert an export of etcd or Consul, or null if `value` is not from one. `value` is one
+ * entry, or etcd's object around the entries.
+ */
 export function conversionAdvice(value: unknown): string | null {
   const entry: unknown = isRecord(value) && Array.isArray(value['kvs']) ? value['kvs'][0] : value
   if (!isRecord(entry)) return null
@@ -33,12 +36,15 @@ export const REDIS_COMMANDS =
 const REDIS_COMMAND =
   /^(?:(?:select|[hm]?m?set(?:nx|ex)?|psetex|[lr]push|[sz]add|h?(?:incr|decr)(?:by)?|p?expire(?:at)?|del|append) +\S|(?:multi|exec|flushdb|flushall)$)/i
 
-/** Takes the start of a file. The commands are in the Redis protocol, as in an append-only file, or one to a line. */
+/**
+ * Whether the start of a file holds Redis commands, either in the Redis protocol, as in an append-only file, or one to
+ * a line.
+ */
 export function isRedisCommands(text: string): boolean {
   if (/^\*\d+\r?\n\$\d+\r?\n/.test(text)) return true
   const lines = text.split(/[\r\n]+/, 20).filter((line) => !/^\s*(?:#|$)/.test(line))
   const commands = lines.filter((line) => REDIS_COMMAND.test(line.trim()))
-  // The list of commands is not complete.
+  // `REDIS_COMMAND` does not know every command, so it need only match the first line and a majority.
   return commands[0] === lines[0] && 2 * commands.length > lines.length
 }
 

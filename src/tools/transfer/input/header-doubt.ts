@@ -1,5 +1,6 @@
-// Decides whether the row that was taken for a table's header may be data. Databases export tables without a header, and
-// a first row of plain words cannot be told from one. So a header is doubted unless something speaks for it.
+// Decides whether the row that was taken for a table's header may be data. Databases export tables without a header,
+// and a first row of plain words looks just like a header. So the user gets a warning unless there is evidence for a
+// header.
 
 import { quote } from '../../command/text.ts'
 import type { Row } from './table-rows.ts'
@@ -12,7 +13,8 @@ const USUAL_NAME = /^(?:_?id|key|name|value|title|email|code|uuid)$|[a-z][_ ](?:
 /** `keyCells` are the cells of `header` that name the key's columns. Returns a warning, or null. */
 export function headerDoubt(header: Row, below: readonly Row[], keyCells: readonly string[]): string | null {
   const names = header.cells.map((cell) => cell.trim())
-  // Beside a key's name, dates and numbers are plausible names of columns.
+  // If the row names the key's columns, only those cells are checked: other columns may well be named by a date or
+  // number.
   const data = (keyCells.length > 0 ? keyCells : names).find((cell) => DATA.test(cell))
   if (data === undefined && (keyCells.length > 0 || names.some((name, at) => isName(name, at, below)))) return null
   const cause = data === undefined ? '' : `, although it holds ${quote(data)}`

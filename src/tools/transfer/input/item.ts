@@ -35,10 +35,10 @@ export const TOO_LARGE = 'it is too large: no node takes a value of more than 16
 export const NOT_DECODABLE =
   'it is not valid UTF-8, or not valid in the encoding that was given; name the encoding of the file, as in --encoding windows-1252'
 
-/** Nothing more can be read. The items before this point are good. */
+/** The error for an input that cannot be read any further. The items before that point are valid. */
 export class BrokenInput extends Error {}
 
-/** The input can be read in several ways, or only with an option. This is thrown before the first item. */
+/** Returns the error for an input that is ambiguous, or needs another option. It is thrown before the first item. */
 export function needsOption(message: string): UsageError {
   return new UsageError(message)
 }

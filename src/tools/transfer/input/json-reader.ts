@@ -32,9 +32,9 @@ export interface JsonOptions {
   readonly itemsField?: string | undefined
 }
 
-/** The largest value in base64, with its key and metadata. */
+/** The size limit of an item, which has room for the largest value in base64, with its key and metadata. */
 const ITEM_BYTES_MAX = VALUE_BYTES_MAX * 1.5
-/** An exported key with the most siblings that a node can be set to take from a copy: 128 MiB, in base64. */
+/** The size limit of an exported key with siblings. A node can be set to accept 128 MiB of them, here in base64. */
 const SIBLINGS_ITEM_BYTES_MAX = 192 * 1024 * 1024
 const SIBLINGS_ITEM_START = /^\{"key":"(?:[^"\\]|\\.)*","siblings":\[\{/
 /** An array that ends on the first line, within this many bytes, may be the first of many lines. */
@@ -105,8 +105,9 @@ class JsonReader {
   }
 
   /**
-   * The short path of a sequence: consumes a line that is in the window and holds exactly one valid object. The parser
-   * then proves where the item ends. For anything else, it returns null and consumes nothing.
+   * The fast path for JSON Lines: consumes a line that is in the window and holds exactly one valid object. No scan is
+   * needed, because a successful parse proves where the item ends. For anything else, it returns null and consumes
+   * nothing.
    */
   #wholeLine(): Item | null {
     const window = this.#window

@@ -1,4 +1,8 @@
-// Reads the input of an import: decodes it, finds its format, and yields a record or a reason for each item.
+// Reads the input of an import. It converts the bytes to UTF-8, decides whether they are JSON or a table (CSV or TSV),
+// and splits them into items: JSON values or rows. Each item becomes a record, which is a key with its values, or else
+// is reported with the reason why it cannot.
+//
+// Where the input can be read in several ways, the user gets a warning, or an error that names the option to add.
 
 import { jsonObject, parseJson } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
@@ -19,6 +23,7 @@ export type Format = 'json' | 'jsonl' | 'csv' | 'tsv'
 export interface InputOptions {
   /** The file's name, whose extension is a hint at the format. */
   readonly name: string
+  /** How to form the key of an item, from `--key-field` or `--key-template`. */
   readonly rule: KeyRule
   /** Whether some of the columns that form a key may be empty. */
   readonly partialKeys?: boolean | undefined
@@ -33,7 +38,7 @@ export interface InputOptions {
   readonly shortRows?: boolean
 }
 
-/** `label` says where the item is. */
+/** The result for one item: its record, or why it has none. `label` locates the item in messages, as in "line 7". */
 export type Entry = { readonly label: string } & (
   | { readonly type: 'record'; readonly line: number; readonly record: ExportRecord }
   | BadItem
@@ -48,13 +53,16 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
   ['tab', 'tsv'],
 ])
 
-/** The most items that get a warning for resembling a line of an export. */
+/** The maximum number of warnings about items that resemble a line of an export, but are stored whole. */
 const LOOKALIKES_NAMED_MAX = 5
 
-/** Fields that probably identify an item, best first. */
+/** The names of fields that probably identify an item, best first. They are only used to suggest a `--key-field`. */
 const ID_FIELDS = [/^\s*key\s*$/i, /^_?id$/i, /^(uu|gu)id$/i, /[a-z](_id|Id|ID)$/, /^(code|slug|sku|email|name)$/i]
 
-/** Throws a CommandError before the first entry if the input needs an option, and BrokenInput where it ends early. */
+/**
+ * Yields an entry for each item of the input. Throws a CommandError before the first entry if the input cannot be read
+ * without another option, and BrokenInput at the point where it is truncated or cannot be read any further.
+ */
 export async function* readRecords(
   chunks: AsyncIterable<Uint8Array>,
   options: InputOptions,
@@ -90,6 +98,7 @@ export async function* readRecords(
 }
 
 function entryOf(item: Item | BadItem, position: number, { rule, partialKeys }: InputOptions): Entry {
+  // With more items than lines so far, some items share a line, so the line alone may not identify this one.
   const label = item.line <= position ? `line ${item.line}, item ${position}` : `line ${item.line}`
   if (item.type === 'bad') return { ...item, label }
   try {
@@ -100,6 +109,7 @@ function entryOf(item: Item | BadItem, position: number, { rule, partialKeys }: 
   }
 }
 
+/** Suggests a `--key-field` for an item without a key. The result ends a warning, and may be empty. */
 function keyAdvice({ value }: Item): string {
   const names = [...jsonObject(value).keys()]
   const likely = ID_FIELDS.map((pattern) => names.find((name) => pattern.test(name))).find((name) => name !== undefined)
@@ -107,6 +117,7 @@ function keyAdvice({ value }: Item): string {
   return names.length === 0 ? '' : `; --key-field takes one of ${names.slice(0, 20).map(quote).join(', ')}`
 }
 
+/** Starts the reader for JSON or for tables. The options decide between them, or else `isTable` does. */
 async function itemsOf(
   window: ByteWindow,
   options: InputOptions,
@@ -133,10 +144,14 @@ async function itemsOf(
   return mayWrap ? unlessWrapper(items, rule, named === 'jsonl') : items
 }
 
-/** The content outweighs the file's name, which is often wrong. */
+/**
+ * Guesses from the start of the input whether it is a table rather than JSON, and throws if it is recognizably neither.
+ * `named` is the format that the file's extension suggests. Extensions are often wrong, so content that looks like JSON
+ * objects overrules it.
+ */
 async function isTable(window: ByteWindow, named: Format | undefined): Promise<boolean> {
   const isNamedTable = named === 'csv' || named === 'tsv'
-  // Input from a pipe may come slowly, so JSON is recognized by its first byte.
+  // A pipe may be slow to deliver a whole sample, so first try to recognize JSON by its opening bracket.
   await window.fillTo(1)
   if (!isNamedTable && /^\s*[[{]/.test(window.bytes.toString('latin1', 0, 4096))) return false
   const sample = await sampleOf(window)
@@ -151,7 +166,11 @@ async function isTable(window: ByteWindow, named: Format | undefined): Promise<b
   return lines.some((line) => parseJson(line) === undefined) && (await looksLikeTable(sample))
 }
 
-/** A file that is one object without a key is more likely to hold the items than to be one. */
+/**
+ * Passes the items on, but throws if the input is a backup or a wrapper. A wrapper is a single JSON object without a
+ * key, such as `{"users": […]}`: it is more likely to contain the items than to be one. If the extension says JSON
+ * Lines (`isNamedLines`), a single object counts as an item.
+ */
 async function* unlessWrapper(
   items: AsyncGenerator<Item | BadItem, void>,
   rule: KeyRule,
@@ -178,6 +197,7 @@ async function* unlessWrapper(
   yield* items
 }
 
+/** The error message for a wrapper, which lists the options for each way to read it. */
 function wrapperAdvice({ value }: Item, rule: KeyRule): string {
   const field = arrayFieldOf(value, 3)
   const readings = [
@@ -189,7 +209,10 @@ function wrapperAdvice({ value }: Item, rule: KeyRule): string {
   return `the input is a single JSON object without the field ${wanted}: ${readings.join('; ')}`
 }
 
-/** The path of the first array of objects, down to `depth` levels, or else of any array in the object itself. */
+/**
+ * Finds the field of a wrapper that probably holds the items, and returns its dotted path. That is the first array of
+ * objects within `depth` levels, or else the first array of any kind at the top level.
+ */
 function arrayFieldOf(value: unknown, depth: number): string | undefined {
   const members = [...jsonObject(value)]
   const own = members.find(([, member]) => Array.isArray(member) && jsonObject(member[0]).size > 0)

@@ -2,7 +2,10 @@
 
 import { hash64 } from '../../../core/hash64.ts'
 
-/** Later keys are still compared with these, but not with each other. The table then has 24 MiB. */
+/**
+ * The most keys that the table remembers, which takes 24 MiB. Later keys are compared with these, but not with each
+ * other.
+ */
 export const SEEN_KEYS_MAX = 1_500_000
 
 const WORDS = 3

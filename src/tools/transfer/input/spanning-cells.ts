@@ -6,7 +6,7 @@ import { counted } from '../../command/text.ts'
 import type { Notify } from './item.ts'
 import type { Row } from './table-rows.ts'
 
-/** The rest are only counted. */
+/** The most cells that get a warning of their own; the rest are only counted. */
 const CELLS_NAMED_MAX = 20
 const LINE_BREAK = /\r\n?|\n/
 const ADVICE = 'if the file does not quote its cells, add --quote none; if it does, --quote double hides this warning'
@@ -40,7 +40,10 @@ export class SpanningCells {
     if (unnamed > 0) this.#notify(`${counted(unnamed, 'more quoted cell')} with several lines; ${ADVICE}`)
   }
 
-  /** Cells with line breaks are usual in CSV, so there each line must have as many cells as the table. */
+  /**
+   * Whether the lines of this row look like rows themselves: each has as many cells as the table has columns. In CSV,
+   * cells with line breaks are common, so only such a row gets a warning.
+   */
   #looksLikeRows({ bytes }: Row): boolean {
     const lines = bytes
       .toString()

@@ -1,6 +1,9 @@
-// Works out from the start of a CSV or TSV file what its delimiter is, which row is the header, and what the columns
-// are called. The row that names the key's columns is the strongest evidence; without one, the widths of the rows
-// decide. Where two readings are equally good, the user is asked for an option.
+// Works out the layout of a CSV or TSV file from a sample of its start: the delimiter, the header row, and the names of
+// the columns. A spreadsheet may have title rows above its header, so the header need not be the first row.
+//
+// The sample is parsed once with each possible delimiter, and each result is a `Reading`. A row that contains the names
+// of the key's columns is the strongest evidence for both the delimiter and the header. Without such a row, the number
+// of cells in the rows decides. Where two choices are equally good, an error asks the user for an option.
 
 import { isUtf8 } from 'node:buffer'
 import { shellWord } from '../../../support/shell-word.ts'
@@ -11,14 +14,14 @@ import { type Dialect, type Quoting, type Row, sampleRows } from './table-rows.t
 
 export interface TableOptions {
   readonly delimiter?: string | undefined
-  /** Wins if other delimiters fit equally well. */
+  /** The delimiter that the file's extension suggests. It wins if others fit equally well. */
   readonly likelyDelimiter?: string | undefined
-  /** Undefined if the user has not said, which reads like `double`. */
+  /** Undefined without `--quote`. The file is then parsed as with `double`. */
   readonly quoting?: Quoting | undefined
   readonly headerLine?: number | undefined
   /** Names that replace the header's. Without `headerLine`, the file has no header. */
   readonly columns?: readonly string[] | undefined
-  /** The columns that form the key. Null: the column `key`, if there is one. */
+  /** The names of the columns that form the key. If this is null, the column `key` does, if the table has one. */
   readonly keyColumns: readonly string[] | null
   /** Whether cells that are missing at the end of a row count as empty. */
   readonly shortRows?: boolean | undefined
@@ -33,31 +36,35 @@ export interface TableLayout {
 }
 
 const DELIMITERS = [',', ';', '\t', '|']
-/** The header is among this many rows that are not empty. */
+/** The search for the header covers this many non-empty rows. */
 const TITLE_ROWS_MAX = 20
 const NUMBER = /^[-+]?\d[\d.,]*$/
 
+/** The sample as it is parsed with one possible delimiter. */
 interface Reading {
   readonly delimiter: string
-  /** The first line with text, even if that is not a valid row. */
+  /** The number of the first line that has text, even if that line is not a valid row. */
   readonly firstLine: number | undefined
   /** The rows that are not empty. */
   readonly rows: readonly Row[]
   /** The most common number of cells in a row. */
   readonly width: number
-  /** How many rows have that many cells. */
+  /** The number of rows that have `width` cells. */
   readonly regular: number
-  /** The first row that names the key's columns. */
+  /** The first row that contains the names of all the key's columns, and so is probably the header. */
   readonly keyed: Row | undefined
 }
 
-/** Whether the sample has rows of several cells under some delimiter. */
+/** Whether some delimiter splits the sample's typical row into several cells, or reveals a column named `key`. */
 export async function looksLikeTable(sample: Buffer): Promise<boolean> {
   const readings = await Promise.all(DELIMITERS.map((one) => readingOf(sample, 1, one, { keyColumns: null })))
   return readings.some(({ width, keyed }) => width > 1 || keyed !== undefined)
 }
 
-/** `sample` starts at `line` and ends with a whole line. Returns null if it has no rows. */
+/**
+ * Determines the layout from `sample`, which starts at line number `line` and ends with a whole line. Returns null if
+ * the sample has no rows.
+ */
 export async function layoutOf(
   sample: Buffer,
   line: number,
@@ -85,13 +92,16 @@ export async function layoutOf(
     const doubt = headerDoubt(header, reading.rows.slice(reading.rows.indexOf(header) + 1), keyCells)
     if (doubt !== null) notify(doubt)
   }
-  // A header written as "a, b, c" shows that the spaces around delimiters are layout.
-  const gaps = header?.bytes.toString().trim().split(reading.delimiter).slice(1, names.length) ?? []
-  const isPadded = gaps.length > 0 && gaps.every((gap) => gap.startsWith(' '))
+  // A header written as "a, b, c" shows that the spaces around delimiters are padding, and not part of the cells.
+  const laterCells = header?.bytes.toString().trim().split(reading.delimiter).slice(1, names.length) ?? []
+  const isPadded = laterCells.length > 0 && laterCells.every((cell) => cell.startsWith(' '))
   return { dialect: { delimiter: reading.delimiter, quoting: options.quoting ?? 'double', isPadded }, header, names }
 }
 
-/** The position of a column: by its exact name, or else the only one that differs in case. -1 if there is none. */
+/**
+ * Returns the index of the column named `wanted`, or -1. Without an exact match, case is ignored, provided that only
+ * one column then matches.
+ */
 export function columnOf(names: readonly string[], wanted: string): number {
   if (names.includes(wanted)) return names.indexOf(wanted)
   const folded = names.map((name) => name.toLowerCase())
@@ -118,16 +128,23 @@ async function readingOf(sample: Buffer, line: number, delimiter: string, option
   return { delimiter, firstLine: filled[0]?.line, rows, width, regular, keyed }
 }
 
-/** Returns the value and how often it occurs. The greater value wins a tie. */
+/** Returns the most common value and how often it occurs. The greater value wins a tie. */
 function mostCommon(values: readonly number[]): readonly [number, number] {
   const counts = [...Map.groupBy(values, (value) => value)].map(([value, all]) => [value, all.length] as const)
   return counts.toSorted((a, b) => b[1] - a[1] || b[0] - a[0])[0] ?? [0, 0]
 }
 
+/**
+ * Chooses the delimiter. A reading that fits the known column names beats all that do not: it has a row of several
+ * cells with the key's columns, or as many columns as `--columns` names. Next, the reading with the most rows of equal
+ * width wins. A tie goes to `likelyDelimiter`, or without one to the tab, or to the comma if no delimiter splits
+ * anything. Any other tie throws.
+ */
 function bestOf(readings: readonly Reading[], { likelyDelimiter, columns }: TableOptions): Reading {
   const score = ({ keyed, width, regular, rows }: Reading): number => {
     const isNamed = columns === undefined ? (keyed?.cells.length ?? 0) > 1 : columns.length === width
-    // Under the wrong delimiter, a header is rarely as wide as the rows: names have no decimal commas.
+    // A delimiter that splits only the first row scores just above one that splits nothing. A split header is good
+    // evidence, because names, unlike data, have no decimal commas.
     const splits = width > 1 ? regular : (rows[0]?.cells.length ?? 0) > 1 ? 0.5 : 0
     return (isNamed ? 1e6 : 0) + splits
   }
@@ -143,6 +160,11 @@ function bestOf(readings: readonly Reading[], { likelyDelimiter, columns }: Tabl
   )
 }
 
+/**
+ * Chooses the header row, or returns null if the file has none. `--header-line` decides if it is given. Otherwise the
+ * header is the row that names the key's columns, or the first row that is as wide as the typical row; narrower rows
+ * above it are titles. Throws if the choice is in doubt.
+ */
 function headerOf({ rows, keyed }: Reading, { headerLine, columns, keyColumns }: TableOptions): Row | null {
   const [first] = rows
   if (headerLine !== undefined) {
@@ -156,7 +178,8 @@ function headerOf({ rows, keyed }: Reading, { headerLine, columns, keyColumns }:
   const at = Math.max(0, rows.slice(0, TITLE_ROWS_MAX).findIndex(isWide))
   const header = rows[at] ?? first
   const followsGap = (row: Row): boolean => row.line > (rows[rows.indexOf(row) - 1]?.line ?? 0) + 1
-  // Unless the user named it, a cell "key" further down is more likely to be data.
+  // Unless the user named the key's columns, a cell "key" below the first wide row is more likely to be data. It still
+  // marks the header if its row follows a gap, such as an empty line.
   if (keyed !== undefined && (keyColumns !== null || keyed.line <= header.line || followsGap(keyed))) return keyed
   if (keyed !== undefined && rows.indexOf(keyed) === at + 1 && keyed.cells[0]?.trim() === 'key') {
     const advice = `name it with --header-line ${header.line} or --header-line ${keyed.line}`

@@ -13,7 +13,9 @@ const SAMPLE_BYTES = 256 * 1024
 const SEP_LINE = /^"?sep=([^\r\n])"?[,;\t]*(?:\r\n?|\n)/i
 const TOTAL = /^\s*(?:(?:grand |sub)?totals?|sum|summe|gesamt)\s*:?\s*$/i
 
-/** The start of the input, up to a line break. */
+/**
+ * Returns the start of the input without consuming it: all of a short input, or else its whole lines within the limit.
+ */
 export async function sampleOf(window: ByteWindow): Promise<Buffer> {
   if (!(await window.fillTo(SAMPLE_BYTES))) return window.bytes
   const head = window.bytes.subarray(0, SAMPLE_BYTES)
@@ -62,7 +64,9 @@ function isEmpty(row: Row): boolean {
   return usedWidth(row) === 0 || (row.cells.length === 1 && row.cells[0] === '\x1a')
 }
 
-/** Files that were concatenated have several headers. A single cell that equals its column's name is data. */
+/**
+ * Whether the row repeats the header, as happens in concatenated files. In a table with one column, such a row is data.
+ */
 function repeats(row: Row, header: Row): boolean {
   const isSame = header.cells.every((cell, at) => cell.trim() === (row.cells[at] ?? '').trim())
   return isSame && usedWidth(header) > 1
@@ -107,7 +111,7 @@ class Table {
         this.#noticeOnce('', `line ${line}: the white space around ${quote(cell)} is kept in its key, here and below`)
       members.push([field, cell])
     }
-    // An object would move names that are numbers to the front.
+    // The JSON is built as text, because a JavaScript object would move numeric names to the front.
     const text = members.map(([field, cell]) => `${JSON.stringify(field)}:${JSON.stringify(cell)}`).join(',')
     const key = this.#ownKey < 0 ? {} : { key: cells[this.#ownKey] ?? '' }
     return {

@@ -1,5 +1,5 @@
-// Splits CSV or TSV into rows of cells, with csv-parse. The parser gets whole lines, a window at a time. It cannot go on
-// after a syntax error, so this file reports the row and starts the parser again on the next line.
+// Splits CSV or TSV into rows of cells, with csv-parse. The parser gets whole lines, a window at a time. It cannot go
+// on after a syntax error, so this file reports the row and starts the parser again on the next line.
 
 import { CsvError, parse } from 'csv-parse/sync'
 import { ByteWindow, isLineBreak } from './byte-window.ts'
@@ -50,7 +50,7 @@ export async function* readRows(window: ByteWindow, dialect: Dialect): AsyncGene
   }
 }
 
-/** The first rows of `sample` from `fromLine` on, without those that cannot be read. `sample` starts at `line`. */
+/** Parses the first rows of `sample` from line `fromLine` on. `line` is the number of the sample's first line. */
 export async function sampleRows(
   sample: Buffer,
   line: number,

@@ -12,7 +12,10 @@ import { type Item, TOO_LARGE, VALUE_BYTES_MAX } from './item.ts'
 import { memberOf } from './json-scanner.ts'
 import { columnOf } from './table-layout.ts'
 
-/** Text and field names, alternating; the first and last parts are text. Null: the item's own key, or its position. */
+/**
+ * How to form an item's key: literal text and field names in alternation, beginning and ending with text. `user/{id}`
+ * is `['user/', 'id', '']`. With null, the key is the item's own, or else its position in the input.
+ */
 export type KeyRule = readonly string[] | null
 
 /** Says what is wrong with one item. */
@@ -43,13 +46,13 @@ export function hasKey(item: Item, rule: KeyRule): boolean {
   return fieldsOfRule(rule)?.every((name) => fieldOf(item, name) !== undefined) === true
 }
 
-/** Throws an ItemError. */
+/** Converts an item to a record. Throws an ItemError if its key or value cannot be stored. */
 export function toRecord(item: Item, position: number, rule: KeyRule, allowsEmptyCells: boolean = false): ExportRecord {
   return ordinaryRecord(item, rule) ?? anyRecord(item, position, rule, allowsEmptyCells)
 }
 
 /**
- * The short path, for a line with a short key and one value without metadata. Returns null for any other item, and
+ * The fast path, for a line with a short key and one value without metadata. Returns null for any other item, and
  * otherwise returns or throws what `anyRecord` would.
  */
 export function ordinaryRecord(item: Item, rule: KeyRule): ExportRecord | null {
@@ -89,6 +92,7 @@ export function anyRecord(item: Item, position: number, rule: KeyRule, allowsEmp
   return { key, values }
 }
 
+/** Whether the item may describe a value, as a line of an export does, instead of being the value itself. */
 function mayDescribe(item: Item, rule: KeyRule): boolean {
   return rule === null && item.key === undefined && hasKey(item, null)
 }
@@ -107,7 +111,10 @@ function hasOnlyExportFields(fields: JsonObject): boolean {
   return [...fields.keys()].every((name) => ['key', ...VALUE_FIELDS].includes(name) || ATTRIBUTES.has(name))
 }
 
-/** An export gives every value a content type and an expiry, so an item with both and no foreign field is from one. */
+/**
+ * Throws for a line of an export that has lost its value. An export gives every value a content type and an expiry, so
+ * an item with both and no foreign field is taken for such a line.
+ */
 function refuseExportWithoutValue(fields: JsonObject): void {
   if (valueFieldOf(fields) !== undefined) return
   if (fields.has('contentType') && fields.has('expiresAt') && hasOnlyExportFields(fields))
@@ -172,7 +179,7 @@ function describedValues(item: Item): readonly Value[] {
   if (fields.size === 2 && Array.isArray(siblings) && siblings.length > 0) {
     const all = siblings.map(jsonObject)
     for (const one of all) refuseExportWithoutValue(one)
-    // A person's record may have siblings too.
+    // An ordinary item, such as one about a person, may have a field "siblings" too.
     if (all.every((one) => valueFieldOf(one) === 'text' || valueFieldOf(one) === 'base64'))
       return all.map((one) => valueOf(one, item))
   }
@@ -216,7 +223,10 @@ function bytesOf(item: Item, field: (typeof VALUE_FIELDS)[number], given: string
   return field === 'text' ? Buffer.from(given) : fromBase64(given)
 }
 
-/** Node's decoder skips what it does not understand. This takes both alphabets, line breaks and missing padding. */
+/**
+ * Decodes base64 in either alphabet, with or without line breaks and padding. It checks the text first, because Node's
+ * decoder silently skips invalid characters.
+ */
 function fromBase64(text: string): Buffer {
   const digits = text.replace(/[\r\n]/g, '').replace(/==?$/, '')
   if (digits.length % 4 === 1 || /[^\w+/-]/.test(digits)) throw new ItemError('its "base64" is not valid base64')
@@ -244,7 +254,7 @@ function metaOf(given: unknown): Value['meta'] {
   return [...meta]
 }
 
-/** A number is refused, because it could be seconds or milliseconds, and so is a time without its zone. */
+/** Parses `expiresAt`. It refuses a number, which could be seconds or milliseconds, and a time without its zone. */
 function expiryOf(given: unknown): number | null | undefined {
   if (given === undefined || given === null) return given
   const text = typeof given === 'string' ? given : ''
