@@ -31,7 +31,9 @@ export class Attempt {
   readonly endpoint: Endpoint
   /** The number of earlier attempts at the same work. */
   readonly index: number
-  /** After one request without an answer, the others fail at once instead of each waiting for its timeout. */
+  /**
+   * The failure of a request that got no answer. Later requests fail at once, instead of each waiting for its timeout.
+   */
   #noAnswer: Failure | null = null
 
   constructor(cluster: Cluster, endpoint: Endpoint, index: number) {
@@ -46,7 +48,7 @@ export class Attempt {
     signal.throwIfAborted()
     if (this.#noAnswer !== null) return { ...this.#noAnswer, outcome: 'not-applied' }
     const headers = { ...request.headers, 'expect-cluster': clusterId, ...(hasLowPriority && LOW_PRIORITY) }
-    // Node refuses to send such a header, which would look like a failed connection and be retried.
+    // Node.js refuses to send a header with invalid characters, and that would be retried like a failed connection.
     const invalid = Object.values(headers).find((value) => !isHeaderText(value))
     if (invalid !== undefined) throw new CommandError(`no HTTP header can carry ${quote(invalid)}`)
     const response = await this.endpoint.send({ ...request, headers }, timeoutMs, signal)
@@ -70,7 +72,8 @@ export function explain(failure: Failure, answer: Answer | null): Failure {
   const { status } = answer
   if (failure.code !== 'unexpected-response' && (status === 200 || isFromNode(answer)))
     return { ...failure, message: `${failure.code}: ${failure.message}` }
-  // A proxy that refuses one key would otherwise hold up the rest of its batch for all of `--retry-for`.
+  // The answer is not a node's, and is retried only if its status suggests a temporary failure. Otherwise a proxy that
+  // refuses one key would hold up the rest of its batch for all of `--retry-for`.
   const mayPass = status === 408 || status === 429 || hasOutageStatus(answer)
   return {
     ...failure,

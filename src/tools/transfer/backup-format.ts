@@ -23,7 +23,7 @@ import { hasKey, isMarked, ItemError, toRecord } from './input/to-record.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
 
 const FULL_VERSION = 1
-/** Releases up to 0.7.0 refuse this version, so none of them takes the differences for all of the data. */
+/** Releases up to 0.7.0 refuse this version, so they cannot mistake a differential backup for a full one. */
 const DIFFERENTIAL_VERSION = 2
 
 /** Gets the fraction of a file that has been read. */
@@ -48,13 +48,16 @@ export interface BackupHeader {
   readonly startedAt: string
   readonly clusterId: string
   readonly buckets: readonly BucketEntry[]
-  /** No revision was higher at `startedAt`, or is in the snapshot. Absent without atomic buckets, and if a node before 0.3.0 was asked. */
+  /**
+   * An upper bound on the revisions of atomic keys at `startedAt` and in the snapshot. Absent without atomic buckets,
+   * and if the node that was asked is older than 0.3.0.
+   */
   readonly revisionFloor?: number
   /** The backup was read without a quorum, so `startedAt` promises nothing. */
   readonly salvaged?: boolean
   /**
-   * The atomic buckets come from one snapshot, unless a marked record or the caveats take that back. Absent before release
-   * 0.5.0, whose backups are also the first to have caveats.
+   * Whether the atomic buckets come from one snapshot. A marked record or the caveats can still say that the backup
+   * left it later. Absent before release 0.5.0, whose backups are also the first to have caveats.
    */
   readonly snapshot?: boolean
   /** When the snapshot was taken, by the clock of a node. */
@@ -70,7 +73,7 @@ export const SALVAGED =
 
 export const MAY_LACK_KEYS = 'may lack keys, because the cluster had lost data'
 
-/** What a backup's header cannot say, because it turned out only later. */
+/** The shortcomings of a backup. They are stored at its end, because they are not known when the header is written. */
 export interface Caveats {
   /** Some of the file was read without a quorum, possibly by a later run than the first. */
   readonly salvaged: boolean
@@ -119,7 +122,10 @@ export function bucketLine(name: string): string {
   return `${JSON.stringify({ bucket: name })}\n`
 }
 
-/** A gzip member with one stored block (RFC 1952, RFC 1951 section 3.2.4). Zlib's output could vary by version. */
+/**
+ * The last member of a backup, which holds the checksum in one stored block (RFC 1952, RFC 1951 section 3.2.4). It is
+ * built by hand, because zlib's output could vary by version.
+ */
 export function trailer(sha256: string): Buffer {
   const line = Buffer.from(`{"sha256":"${sha256}"}\n`)
   const head = Buffer.from('1f8b08000000000000ff0100000000', 'hex')
@@ -139,7 +145,7 @@ const CAVEATS_BYTES = CAVEATS_HEAD.length + CAVEATS_JSON_BYTES + CAVEATS_TAIL.le
 
 /**
  * An empty gzip member of a fixed size, with the caveats as its comment. It goes before the trailer. A line of JSON
- * would make the releases up to 0.4.0 refuse the file, and they may be all there is when it is needed.
+ * would make releases up to 0.4.0 refuse the file, and such a release may be the only one at hand for a restore.
  */
 export function caveatsMember({ leftSnapshot, mayLackKeys, ...others }: Caveats): Buffer {
   const json = JSON.stringify({
@@ -157,16 +163,22 @@ const GZIP_START = Buffer.of(0x1f, 0x8b)
 const OTHER_PACKERS = /^(?:28b52ffd|fd377a58|425a683\d|504b0304)/
 const NOT_A_BACKUP = 'it is not a backup, or its start is damaged; "quorate import" reads an export'
 
-/** Only `original` has a checksum that can be checked, and caveats. A truncated file looks `repacked` until it is read. */
+/**
+ * Whether a backup is still as it was written, was decompressed, or was compressed again. Only `original` has caveats
+ * and a checksum that can be checked. A truncated file looks `repacked` until it is read.
+ */
 export type Packing = 'original' | 'unpacked' | 'repacked'
 
-/** All methods throw BrokenInput. They report the fraction of the file that they have read. */
+/** Reads a backup from an open file. Its methods throw BrokenInput if the file is damaged or cannot be read. */
 export class BackupFile {
   /** Null unless this is a differential backup together with its base. */
   readonly merge: Merge | null
   readonly #handle: FileHandle
   readonly #size: number
-  /** The CRC of each chunk when it was first read, by position. A later pass thus yields only bytes that were checked. */
+  /**
+   * The CRC of each chunk when it was first read, by position. Later passes compare against it, so they yield only the
+   * bytes that were verified.
+   */
   #crcs = new Map<number, number>()
 
   constructor(handle: FileHandle, size: number, merge: Merge | null = null) {
@@ -204,7 +216,7 @@ export class BackupFile {
     return digest !== undefined && found.equals(trailer(digest)) ? digest : null
   }
 
-  /** Null if the file records none. */
+  /** Returns the caveats, or null if the file records none. */
   async caveats(): Promise<Caveats | null> {
     const member = await this.#read(Math.max(0, this.#size - TRAILER_BYTES - CAVEATS_BYTES), CAVEATS_BYTES)
     if (!member.subarray(0, CAVEATS_HEAD.length).equals(CAVEATS_HEAD)) return null
@@ -238,7 +250,7 @@ export class BackupFile {
       : this.#alteredText(packing, onProgress)
   }
 
-  /** The header comes first. */
+  /** Parses the backup and yields its parts, beginning with the header. */
   async *parts(onProgress: (fraction: number) => void): AsyncGenerator<BackupPart, void> {
     let names: Set<string> | null = null
     let isInBucket = false
@@ -282,7 +294,10 @@ export class BackupFile {
     if (names.size > 0) throw new BrokenInput('it ends before its last bucket')
   }
 
-  /** A shell or an editor may have changed the encoding of an unpacked file, and a backup may have been packed twice. */
+  /**
+   * The text of a file that was unpacked or repacked. A shell or an editor may have changed its encoding, and it may
+   * have been compressed twice.
+   */
   async *#alteredText(packing: Packing, onProgress: (fraction: number) => void): AsyncGenerator<Buffer> {
     if (OTHER_PACKERS.test((await this.#read(0, 4)).toString('hex')))
       throw new BrokenInput('it was packed with another program than gzip; unpack it with that program first')
@@ -290,7 +305,7 @@ export class BackupFile {
     try {
       yield* toUtf8(packing === 'repacked' ? gunzip(bytes) : bytes, undefined, () => {})
     } catch (error) {
-      // Its advice is about the options of an import.
+      // The advice in a UsageError is about the options of an import, which a restore does not have.
       throw error instanceof UsageError ? new BrokenInput(NOT_A_BACKUP) : error
     }
   }

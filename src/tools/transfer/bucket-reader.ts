@@ -15,7 +15,7 @@ import type { ExportRecord } from '../../support/export-record.ts'
 export interface ReaderOptions {
   readonly bucket: string
   readonly prefix: string
-  /** Each is tried after the one before it has failed. */
+  /** The read levels (R). Each is tried after the one before it has failed. */
   readonly levels: readonly Level[]
   /** Null starts at the first key. */
   readonly cursor: string | null
@@ -30,18 +30,23 @@ interface Records {
 interface ListedPage {
   readonly keys: readonly string[]
   readonly cursor: string | null
-  /** Too few of the replicas that answered were complete. */
+  /** The page may lack keys, because too few of the replicas that answered were complete. */
   readonly mayLackKeys: boolean
 }
 
 export const PAGE_KEYS_MAX = 1000
 
-/** Keys are listed in the order of their hashes, which are spread evenly. */
+/**
+ * Estimates the fraction of a listing that precedes `key`. Keys are listed by their hashes, which are spread evenly.
+ */
 export function fractionAt(bucket: string, key: string): number {
   return keyHash(bucket, key).hi / 2 ** 32
 }
 
-/** A `limit` above `PAGE_KEYS_MAX` is not sent, and a page of lines is then as long as the node allows. */
+/**
+ * Requests one page of a listing. A `limit` above `PAGE_KEYS_MAX` is not sent, so a page with `lines=true` is then as
+ * long as the node allows.
+ */
 export function askForPage(
   connection: Connection,
   { bucket, prefix, levels, cursor }: ReaderOptions,
@@ -77,12 +82,15 @@ export async function holdsKeys(connection: Connection, { name, readLevels }: Bu
   return false
 }
 
-/** The level changes after every two attempts, so that one lost request does not lower it. */
+/**
+ * The headers of a read from primary replicas only. It moves to the next of `levels` after every two attempts, so that
+ * one lost request does not lower the level.
+ */
 export function headersOf(levels: readonly Level[], attempts: number): Record<string, string> {
   return { 'quorate-r': String(levels[(attempts >> 1) % levels.length]), 'quorate-sloppy': '?0' }
 }
 
-/** Leaves out keys that were deleted or have expired since they were listed. */
+/** Reads keys as records, in groups. Keys that were deleted or have expired since they were listed are left out. */
 export async function* readKeys(
   connection: Connection,
   keys: readonly string[],
@@ -99,7 +107,9 @@ export async function* readKeys(
   }
 }
 
-/** Yields a failure only if it concerns its key alone. Any other is retried, and then thrown. */
+/**
+ * Reads keys in groups. A failure is yielded only if it concerns one key alone; any other is retried, and then thrown.
+ */
 export function readResults(
   connection: Connection,
   keys: readonly string[],

@@ -4,9 +4,10 @@
 // read and `write-plan.ts` decides. While most keys exist, the read comes first.
 //
 // A put with an unknown outcome is repeated after another read, and its condition keeps a late attempt from replacing a
-// newer value. But a read cannot find a write that a dying node left on one replica. Where that would add a sibling or count
-// twice, each put carries an idempotency key instead, which the cluster stores for a day. That key is random: one made from
-// the content would keep a deleted value from being imported again.
+// newer value. But a read cannot find a write that a dying node left on one replica. Where repeating that write would
+// add a sibling or increment a counter twice, each put carries an idempotency key instead, which the cluster stores for
+// a day. The idempotency key is random, because one made from the content would keep a deleted value from being
+// imported again.
 //
 // Invariant: the records of one key are written in the order in which they were added, one at a time.
 
@@ -37,11 +38,16 @@ export interface WriterOptions {
   readonly readLevels: readonly Level[]
   /** The records are known to come from a bucket of plain values, so none is taken for a counter, set or map. */
   readonly isPlain?: boolean
-  /** Called once for each way in which values are converted to the bucket's mode, and once if lost values are replaced. */
+  /**
+   * Called once for each way in which values are converted to the bucket's mode, and once if lost values are replaced.
+   */
   readonly onConversion: (notice: string) => void
   /** Also replaces a key whose siblings would otherwise end up in another order than the record's. */
   readonly ordersSiblings?: boolean
-  /** Only reads, and reports the outcomes that the writes would have. `whyRefused` stands in for the node's checks. */
+  /**
+   * If set, the writer only reads, and reports the outcomes that the writes would have. `whyRefused` stands in for the
+   * node's checks.
+   */
   readonly dryRun?: { readonly whyRefused: (value: Value) => string | null } | undefined
   /** Further headers of every request. */
   readonly headers?: Readonly<Record<string, string>>
@@ -56,6 +62,7 @@ export type Outcome =
   | { readonly type: 'kept' | 'expired' }
   | { readonly type: 'failed'; readonly reason: string; readonly refusal?: Failure }
 
+/** One record on its way into the bucket. */
 interface Job {
   readonly key: string
   readonly label: string
@@ -63,12 +70,18 @@ interface Job {
   readonly bytes: number
   /** Its number within the writer, which is part of its puts' idempotency keys. */
   readonly id: number
-  /** Whether the original may be beyond the limits of a write, for example after concurrent writes. */
+  /**
+   * Whether the record may exceed the limits of an ordinary write, as it can after concurrent writes in its source. Its
+   * puts then ask the node to relax those limits.
+   */
   readonly mayExceedLimits: boolean
   /** What remains to be written, in order. Null if the key must be read first. */
   puts: Put[] | null
   hasRead: boolean
-  /** A put without an idempotency key may have reached too few replicas, so finding its value is not enough. */
+  /**
+   * Whether a put without an idempotency key had an unknown outcome. It may have reached too few replicas, so the value
+   * is written again even if a read finds it.
+   */
   isInDoubt: boolean
   /** Another client has changed the key since a read, and may do so faster than this writer can follow. */
   isContended: boolean
@@ -80,7 +93,7 @@ interface Job {
   isDone: boolean
 }
 
-/** How far an expiry that was sent as a TTL may be from the wanted one, and a node's clock from this one. */
+/** The allowed error of an expiry that was sent as a TTL, and the allowed skew between a node's clock and this one. */
 const TTL_TOLERANCE_MS = 5_000
 
 export class BucketWriter {
@@ -136,7 +149,7 @@ export class BucketWriter {
       failure: null,
       isDone: false,
     })
-    // The records that are at hand now should go into one batch.
+    // The dispatch is deferred, so that records that are added in the same turn of the event loop share a batch.
     if (!this.#isScheduled) setImmediate(() => this.#dispatch())
     this.#isScheduled = true
     if (this.#error !== null || !this.#queue.wantsMore) await this.#until(() => this.#queue.wantsMore)
@@ -194,7 +207,10 @@ export class BucketWriter {
     this.#changed = Promise.withResolvers()
   }
 
-  /** If every member is a replica, each can coordinate any plain write. Other writes go to the first primary replica. */
+  /**
+   * Chooses the member that coordinates each write of a bulk load: the key's first primary replica. If every member is
+   * a replica, any of them will do, except in an atomic, counter, set or map bucket.
+   */
   #coordinators(): Coordinators {
     const { placement } = this.#connection
     const { isAtomic, dataType, replicas } = this.#bucket
@@ -252,7 +268,10 @@ export class BucketWriter {
     }
   }
 
-  /** No client can read such a key until it is overwritten, so under every policy the record replaces it. */
+  /**
+   * Overwrites a key whose value is lost. No client can read that key until it is overwritten, so every policy allows
+   * this.
+   */
   #replaceLost(job: Job): void {
     this.#schedule(job, this.#putsOf(job, job.values, { context: 'latest' }), false)
     const notice = 'has keys with a lost value, which are replaced together with any siblings'
@@ -279,7 +298,7 @@ export class BucketWriter {
     this.#schedule(job, this.#putsOf(job, plan.values, { onlyIfAbsent, ...replacing }, stored[0]), stored.length === 0)
   }
 
-  /** A dry run ends the job here, so its jobs never have a put to send. */
+  /** Sets the puts that the job must send. A dry run ends the job instead, so its jobs never have a put to send. */
   #schedule(job: Job, puts: Put[], isAbsent: boolean): void {
     const { dryRun } = this.#options
     if (dryRun === undefined) {
@@ -329,7 +348,7 @@ export class BucketWriter {
       this.#end(job, siblings === null ? { type: 'expired' } : { type: 'written', created, siblings })
   }
 
-  /** `first` applies only to the first put. */
+  /** Builds the puts that write `values`. `first` has the context and conditions, which only the first put carries. */
   #putsOf(job: Job, values: readonly Value[], first: Partial<Put>, stored?: Value): Put[] {
     const { dataType } = this.#bucket
     const { ttl } = this.#options

@@ -40,7 +40,7 @@ export interface Bucket {
   readonly isAtomic: boolean
   readonly dataType: DataType | null
   readonly hasDefaultTtl: boolean
-  /** The best level first. Each is enough to see every strict write. */
+  /** The read levels (R) to try, the best first. Each is enough to see every strict write. */
   readonly readLevels: readonly Level[]
 }
 
@@ -53,7 +53,8 @@ export async function lookUpBucket(connection: Connection, name: string, node?: 
   const replicas = Math.min(numberAt(settings, 'n') ?? 1, listAt(placement, 'preferenceList').length)
   const bucket = bucketOf(name, settings, replicas)
   const lowestW = numberAt(placement, 'lowestW')
-  // The `r` that applied together with an earlier `w` is not known.
+  // `lowestW` is an earlier, lower `w` under which keys may have been written. The `r` of that time is not known, so
+  // the levels must not rely on it.
   return lowestW === null || bucket.isAtomic
     ? bucket
     : { ...bucket, readLevels: readLevelsOf(replicas, 'all', lowestW) }
@@ -73,9 +74,9 @@ export function bucketOf(name: string, settings: JsonObject, replicas: number): 
 }
 
 /**
- * A strict write is on at least max(N − r + 1, w) primary replicas (`core/quorum/guarantee.ts`), so a read of
- * min(r, N − w + 1) includes it. A majority is preferred even where fewer would do: in a bucket with r=1 it also sees
- * the writes that a majority has acknowledged.
+ * Returns the read levels that see every strict write. Such a write is on at least max(N − r + 1, w) primary replicas
+ * (`core/quorum/guarantee.ts`), so a read of min(r, N − w + 1) includes it. A majority is preferred even where fewer
+ * would do: in a bucket with r=1 it also sees the writes that a majority has acknowledged.
  */
 export function readLevelsOf(n: number, r: Level, w: Level): readonly Level[] {
   const majority = Math.floor(n / 2) + 1
@@ -98,7 +99,9 @@ export async function configuredBuckets(connection: Connection): Promise<Set<str
   return new Set(entriesIn(await connection.get('/v1/buckets', 'buckets')).map(({ name }) => name))
 }
 
-/** The buckets that are configured or hold keys. Throws if the list could lack some, unless it says so in `isPartial`. */
+/**
+ * The buckets that are configured or hold keys. Throws if the list could lack some, unless it says so in `isPartial`.
+ */
 export async function allBuckets(
   connection: Connection,
   isSalvage: boolean,

@@ -1,9 +1,9 @@
-// The cluster as a transfer reaches it. The client's `Topology` holds the addresses and circuit breakers, and its
-// `withRetries` chooses the node for each attempt and backs off. This file sets the time limit, which counts from the first
-// failure and may be infinite, and explains wrong addresses.
+// A transfer's connection to a cluster. The client's `Topology` holds the addresses and circuit breakers, and its
+// `withRetries` chooses the node for each attempt and backs off. This file adds the time limit for retries, which
+// counts from the first failure and may be infinite, and the error messages for wrong addresses.
 //
-// Invariant: a connection serves one cluster. Each request names it, so that a node of another one refuses. Nodes before
-// release 0.4.0 ignore that; the client's probes and `confirm` find those.
+// Invariant: a connection serves one cluster. Each request carries the cluster's id, so that a node of another cluster
+// refuses it. Nodes before release 0.4.0 ignore the id; the client's probes and `confirm` detect the change for them.
 
 import { setMaxListeners } from 'node:events'
 import { onAbort } from '../../clients/client/abort.ts'
@@ -32,7 +32,7 @@ interface Request extends HttpRequest {
   readonly json?: unknown
 }
 
-/** A request waits this long for a node that is up, and for its answer. */
+/** The bounds of a request's timeout, which covers the wait for a node that is up and for its answer. */
 const TIMEOUT_MS_MIN = 10_000
 const TIMEOUT_MS_MAX = 30_000
 /** The pause after the client has given up on all addresses, which it does at once if no certificate is valid. */
@@ -56,7 +56,10 @@ export class Connection implements Cluster, AsyncDisposable {
   readonly retryMs: number
   readonly #agent: ClusterAgent
   readonly #topology: Topology
-  /** Awaited only once, because each later probe of a silent member would take its whole timeout again. */
+  /**
+   * The first probes of the members. Later probes are not awaited, because a silent member would use up each one's
+   * timeout.
+   */
   #firstProbes: Promise<unknown> | undefined
   readonly #aborted = new AbortController()
   readonly signal: AbortSignal = this.#aborted.signal
@@ -87,12 +90,12 @@ export class Connection implements Cluster, AsyncDisposable {
     this.#topology = new Topology([...new Set(origins)], this.#agent.options, () => this.noteReplaced())
     this.retryMs = retryMs
     this.timeoutMs = Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, retryMs))
-    // Every request in flight listens.
+    // Every request in flight listens to this signal, which would exceed the default limit on listeners.
     setMaxListeners(0, this.signal)
   }
 
   async #identify(warn: (line: string) => void): Promise<string> {
-    // Nothing reports these retries, so they must end.
+    // The user sees no report of these retries, so they end even if `--retry-for` is infinite.
     const call = this.#call(this.retryMs === Infinity ? TIMEOUT_MS_MAX : this.retryMs)
     for (let round = 0; ; round++) {
       const probes = await Promise.all(this.#topology.seeds.map((seed) => probe(seed, this.proxy)))
@@ -115,15 +118,18 @@ export class Connection implements Cluster, AsyncDisposable {
     return this.#topology
   }
 
-  /** The call is never `run`, so its deadline ends the waits between attempts but interrupts no attempt. */
+  /**
+   * Creates a client `Call` without running it, so its deadline ends the waits between attempts but interrupts no
+   * attempt.
+   */
   #call(timeoutMs: number): Call {
     return new Call({ describe: () => 'the request', isWrite: false, timeoutMs, signal: this.signal }, this.#topology)
   }
 
   /**
    * Repeats `work` while it returns failures, one for each request or record that needs another attempt. Returns null
-   * once there are none, or the last failure after `retryMs` in which they have not become fewer. With a `route`, its
-   * primary replicas are tried first.
+   * once there are none. If the number of failures has not fallen for `retryMs`, it gives up and returns the last one.
+   * With a `route`, the primary replicas of that key are tried first.
    */
   async retry(
     work: (attempt: Attempt) => Promise<readonly Failure[]>,
@@ -143,7 +149,7 @@ export class Connection implements Cluster, AsyncDisposable {
     const send = async (endpoint: Endpoint): Promise<{ ok: true; last: Failure | null } | Failure> => {
       const failures = await work(new Attempt(this, endpoint, attempts++))
       const last = failures.find(({ fault }) => fault === 'node') ?? failures[0] ?? null
-      // A node that is short of CPU time may accept only a few records of each attempt.
+      // Progress restarts the time limit: a node that is short of CPU time may accept only a few records per attempt.
       if (attempts > 1 && failures.length < fewestFailures) giveUpAt = undefined
       fewestFailures = Math.min(fewestFailures, failures.length)
       // The next attempt may need fewer replicas, so only an overloaded node's Retry-After delays it.
@@ -170,7 +176,7 @@ export class Connection implements Cluster, AsyncDisposable {
     }
   }
 
-  /** Throws unless the error says that no node is available now. */
+  /** Converts an error that says that no node is available now into a failure to retry. Throws for any other error. */
   #outageOf(error: unknown): Failure {
     if (!(error instanceof QuorateError)) throw error
     if (this.#topology.seeds.some(({ lastFailure }) => lastFailure === OTHER_CLUSTER) && error.status === undefined)
@@ -181,7 +187,7 @@ export class Connection implements Cluster, AsyncDisposable {
     return { ok: false, code: error.code, message, outcome: 'not-applied', fault: 'node' }
   }
 
-  /** Repeats a request while it fails for a reason that may pass, and returns the last answer. */
+  /** Repeats a request while it fails for a reason that may be temporary, and returns the last answer. */
   async ask(request: Request | ((attempt: Attempt) => Request), retryMs?: number): Promise<Answer> {
     let answer: Answer | undefined
     const last = await this.retry(async (attempt) => {
@@ -201,7 +207,7 @@ export class Connection implements Cluster, AsyncDisposable {
     return answer
   }
 
-  /** `field` is a property that every successful answer has. The node at `origin` is asked first. */
+  /** Gets a JSON object, in which `field` must be present. The node at `origin` is asked first. */
   async get(path: string, field: string, origin?: string): Promise<JsonObject> {
     const request = { method: 'GET', path } as const
     const endpoint = this.#topology.endpoints.find(({ url }) => url === origin)
@@ -213,8 +219,8 @@ export class Connection implements Cluster, AsyncDisposable {
   }
 
   /**
-   * Gets what each node answers from its own tables, such as a bucket's settings. A node that is cut off has missed the
-   * latest changes, so its answer is used only if no node has a quorum.
+   * Gets a resource that a node serves from its own tables, such as a bucket's settings. A node that is cut off has
+   * missed the latest changes, so its answer is used only if no node has a quorum.
    */
   async askWithQuorum(path: string): Promise<Answer> {
     const get = (endpoint: Endpoint, path: string) => new Attempt(this, endpoint, 0).send({ method: 'GET', path })

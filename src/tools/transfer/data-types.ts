@@ -1,6 +1,6 @@
-// Brings records into counter, set and map buckets, which take no PUT. A record states the whole value, so what is sent is
-// the difference from the stored one: loading a file twice does not double a counter. In a bucket of another mode, the
-// export of a counter, set or map becomes a plain value.
+// Brings records into counter, set and map buckets, which take no PUT. A record states the whole value, so what is sent
+// is the difference from the stored one: loading a file twice does not double a counter. In a bucket of another mode,
+// the export of a counter, set or map becomes a plain value.
 
 import { isUtf8 } from 'node:buffer'
 import type { Operation } from '../../clients/client/operations.ts'
@@ -22,10 +22,16 @@ export function dataTypeOf(conflict: string | null): DataType | null {
   return conflict === 'counter' || conflict === 'set' || conflict === 'map' ? conflict : null
 }
 
-/** Maps a set's elements to '', a map's fields to their JSON, or '' to a counter's digits. */
+/**
+ * A counter, set or map in one common form. A map has each field with its JSON, a set has each element with '', and a
+ * counter has the single entry '' with its digits.
+ */
 type Entries = ReadonlyMap<string, string>
 
-/** Null if the value is an export of this type, or the bare JSON of one. */
+/**
+ * Returns why a bucket of this type cannot take the value. Null if it can: the value is the export of that type, or
+ * bare JSON of the right shape.
+ */
 export function whyNotOfType(type: DataType, value: Value): string | null {
   if (entriesOf(type, value) !== null) return null
   const exported = exportedTypeOf(value)
@@ -66,7 +72,10 @@ export function areEqual(type: DataType, a: Value, b: Value): boolean {
   return mine !== null && mine.size === theirs?.size && [...mine].every(([name, json]) => theirs.get(name) === json)
 }
 
-/** An export may exceed what one request can carry, because concurrent writes have added up. It then takes several. */
+/**
+ * Returns the increments or updates that turn `stored` into `wanted`. There may be several, because concurrent writes
+ * can grow a value beyond what one request can carry.
+ */
 export function changesOf(type: DataType, wanted: Value, stored: Value | undefined): Change[] {
   const next: Entries = entriesOf(type, wanted) ?? new Map()
   const held: Entries = (stored && entriesOf(type, stored)) ?? new Map()
@@ -95,7 +104,10 @@ export function changesOf(type: DataType, wanted: Value, stored: Value | undefin
   ]
 }
 
-/** Splits a difference into amounts of 64 bits, unless it is more than two counters can differ. */
+/**
+ * Splits a difference into increments that fit in 64 bits. A difference that is too large for two real counters stays
+ * whole.
+ */
 function amountsOf(by: bigint): bigint[] {
   return isInt64(by) || !isInt64(by / BigInt(2 * GROWTH_MAX)) ? [by] : [by / 2n, by - by / 2n].flatMap(amountsOf)
 }

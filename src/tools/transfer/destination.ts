@@ -1,6 +1,6 @@
 // Finds out where the name of an export or a backup leads: to a file that can be replaced as a whole, or to a stream
-// that can only be written from start to end. A descriptor is a stream even if a file is behind it, because the process that
-// opened it has chosen the position, and may write there before and after the command.
+// that can only be written from start to end. A descriptor is a stream even if a file is behind it, because the process
+// that opened it has chosen the position, and may write there before and after the command.
 
 import { constants, fstatSync, fsync, lstatSync, readdirSync, readlinkSync, type Stats, write } from 'node:fs'
 import { stat } from 'node:fs/promises'
@@ -18,7 +18,7 @@ import type { Environment } from './environment.ts'
 
 export interface FileDestination extends AsyncDisposable {
   readonly type: 'file'
-  /** Not a link. */
+  /** The file's path, after following symbolic links. */
   readonly path: string
 }
 
@@ -39,11 +39,14 @@ export type Destination = FileDestination | StreamDestination
 
 const STDOUT = 1
 const STDERR = 2
-/** The pause before a descriptor that does not block is written again. */
+/** The pause before another write to a non-blocking descriptor that was full. */
 const RETRY_MS = 5
 const CLOSED_PIPE = new Error('its reader has closed the pipe')
 
-/** Call it before connecting to the cluster, so that the number of a descriptor cannot be that of a connection. */
+/**
+ * Opens the destination. Call it before connecting to the cluster, so that a name such as /dev/fd/20 cannot refer to
+ * one of this process's sockets.
+ */
 export async function openDestination(name: string, env: Environment): Promise<Destination> {
   if (name === '-' || name === '/dev/stdout') return standardOutput(env)
   try {
@@ -106,14 +109,14 @@ async function syncDescriptor(name: string, fd: number): Promise<void> {
   if (!stats.isFile() && !stats.isBlockDevice()) return
   try {
     await promisify(fsync)(fd).catch(throwIfDiskFailed)
-    // The shell may have just created the file. Only Linux tells where it is.
+    // The shell may have just created the file, so its directory needs a sync too. Only Linux tells the file's path.
     if (stats.isFile()) await syncParents(`/proc/self/fd/${fd}`)
   } catch (error) {
     throw unwritableStream(name, error)
   }
 }
 
-/** It does not block the event loop, which has to keep a snapshot alive while a reader stalls. */
+/** Writes all of `data` without blocking the event loop, which has to keep a snapshot alive while a reader stalls. */
 async function writeAll(fd: number, data: Buffer): Promise<void> {
   for (let at = 0; at < data.length;) {
     try {
@@ -125,7 +128,7 @@ async function writeAll(fd: number, data: Buffer): Promise<void> {
   }
 }
 
-/** A terminal or /dev/null keeps nothing that a message could damage. */
+/** Whether stderr goes to this file or pipe. A terminal or /dev/null does not count: it stores nothing to damage. */
 function getsMessages(stats: Stats): boolean {
   return !stats.isCharacterDevice() && isSameFile(stats, STDERR)
 }
@@ -135,7 +138,10 @@ function isSameFile({ dev, ino }: Stats, fd: number): boolean {
   return ino !== 0 && ino === other.ino && dev === other.dev
 }
 
-/** A number that the caller has not opened may belong to Node's event loop, which would swallow the output. */
+/**
+ * Throws unless the process inherited the descriptor. Any other descriptor may belong to Node's event loop, which would
+ * swallow the output.
+ */
 function requireInherited(fd: number): void {
   if (fd <= STDERR || process.platform !== 'linux') return
   const links = new Map(readdirSync('/proc/self/fd').map((number) => [Number(number), linkOf(number)]))

@@ -33,7 +33,10 @@ interface Target {
 const UNKNOWN_TARGET: Target = { bucket: null, valueBytesMax: SERVICE_LIMITS.valueBytesMax }
 const KEYS_SHOWN_MAX = 3
 
-/** A dry run helps to decide on Quorate, so it also works before there is a cluster. */
+/**
+ * Connects, or warns and returns null if no node answers. A dry run helps users to evaluate Quorate, so it must work
+ * before they have a cluster.
+ */
 export function connectIfReachable(env: Environment): Promise<Connection | null> {
   return env.connect().catch((error: unknown) => {
     if (!(error instanceof CommandError) || error instanceof UsageError) throw error

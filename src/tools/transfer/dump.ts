@@ -55,7 +55,10 @@ function refuseUnfitStream(destination: Destination, layout: Layout, options: Du
     throw new UsageError(`the ${layout.command} is compressed and is not shown on a terminal; name a file`)
 }
 
-/** Any line on stderr would land in the compressed data. Progress and the summary can be left out, but no warning. */
+/**
+ * Copies without writing progress or a summary to stderr, which goes to the same place as the compressed data and would
+ * corrupt it. Warnings must not be suppressed, so the command fails if it has printed any.
+ */
 async function copyInSilence(request: Request, env: Environment): Promise<void> {
   await copyAllOrDifference(request, {
     ...env,

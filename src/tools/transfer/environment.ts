@@ -15,7 +15,9 @@ export interface StandardOutput {
   readonly isTerminal: boolean
   /** Undefined if the stream has no descriptor. */
   readonly fd: number | undefined
-  /** Waits for a slow reader. Returns false if the reader has closed the pipe, and throws a CommandError if it fails. */
+  /**
+   * Waits for a slow reader. Returns false if the reader has closed the pipe, and throws a CommandError if it fails.
+   */
   write(data: Buffer): Promise<boolean>
 }
 

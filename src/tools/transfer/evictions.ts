@@ -7,7 +7,10 @@ import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 
-/** `stored` counts distinct keys. The listing ends at that number, so a small job never reads all of a large cache. */
+/**
+ * `stored` is the number of distinct keys that were stored. The listing stops at that number, so a small job never
+ * reads all of a large cache.
+ */
 export async function warnOfEvictions(
   connection: Connection,
   bucket: Bucket,

@@ -6,7 +6,10 @@ import { flagAt, jsonObject, numberAt } from '../command/json-object.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 
-/** The node first waits briefly for their delivery, so call this before reading the bucket. */
+/**
+ * Whether the bucket has undelivered hints. The node first waits briefly for their delivery, so call this before
+ * reading the bucket.
+ */
 export async function hasPendingHints(connection: Connection, { name, isAtomic }: Bucket): Promise<boolean> {
   if (isAtomic) return false
   const answer = await connection.ask({ method: 'GET', path: `${bucketPath(name)}/hints` })

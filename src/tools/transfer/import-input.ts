@@ -10,7 +10,7 @@ export type InputItem = { readonly label: string } & (
 )
 
 export interface Input {
-  /** Throws BrokenInput where it ends early. */
+  /** Yields the items. Throws BrokenInput at the point where the input cannot be read any further. */
   items(notify: Notify): AsyncIterable<InputItem>
   /** The share that has been read, or null if the size is unknown. */
   fraction?(): number | null

@@ -74,15 +74,18 @@ function open(file: string): Source {
     const stat = statSync(file)
     if (stat.isDirectory()) throw new Error('it is a directory')
     accessSync(file, constants.R_OK)
-    // The iteration reports an error, also one that comes before it starts.
+    // The listener only prevents an unhandled event. Iterating over the stream throws the error, even an earlier one.
     return { chunks: createReadStream(file).on('error', () => {}), bytes: stat.size }
   } catch (error) {
-    // A mistyped URL may have a password.
+    // The name may be a mistyped URL with a password, which the message must not show.
     throw unreadableFile(file.replace(/:.*@/s, ':…@'), error)
   }
 }
 
-/** A file such as a Redis snapshot needs other advice than to name a bucket or start a node. */
+/**
+ * Throws if the file is in a format that an import cannot read, such as a Redis snapshot. This check comes first, so
+ * that the user is not told to name a bucket or start a node in vain.
+ */
 async function refuseOtherFormats(file: string): Promise<void> {
   if (!statSync(file).isFile()) return
   const head = createReadStream(file, { start: 0 })
@@ -168,7 +171,7 @@ export class Import {
       isBulk: true,
       w,
       ttl,
-      // With a sloppy quorum, a write succeeds with fewer primary replicas than a quorum read needs.
+      // Reads fall back to R=1, because a sloppy write succeeds with fewer primary replicas than a quorum read needs.
       readLevels: overwrite === true ? this.#bucket.readLevels : [...this.#bucket.readLevels, 1],
       onConversion: this.#env.warn,
       onOutcome: (outcome, key, label) => {
@@ -185,7 +188,7 @@ export class Import {
       interruption.resolve()
     })
     try {
-      // A read of a named pipe cannot be cancelled.
+      // A read of a named pipe cannot be cancelled, so an interruption does not wait for it.
       await Promise.race([this.#feed(writer), interruption.promise])
       await writer.finish()
       if (tally.failed === 0 && !this.#isInterrupted) {
@@ -213,7 +216,9 @@ export class Import {
     return this.#isInterrupted || this.#tally.mustStop
   }
 
-  /** Items that were read before a break in the input are still stored. */
+  /**
+   * Passes the input's records to the writer. If the input turns out to be broken, the earlier items are still stored.
+   */
   async #feed(writer: BucketWriter): Promise<void> {
     try {
       for await (const entry of this.#input.items(this.#warnings.notify)) {

@@ -7,7 +7,7 @@ import type { Warn } from './environment.ts'
 import type { Notify } from './input/item.ts'
 import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
 
-/** The most that are listed; the rest are only counted. */
+/** The most duplicate keys that get a warning of their own; the rest are only counted. */
 const DUPLICATES_NAMED_MAX = 20
 const NOTICES_MAX = 100
 

@@ -56,15 +56,15 @@ interface StoreOptions {
   readonly relaxesLimits?: boolean
 }
 
-/** A value that fits in a batch of its own. */
+/** The size of the largest value that still fits in a batch by itself. */
 const BATCHED_VALUE_BYTES_MAX = 5.5 * 1024 * 1024
-/** A batch may have 100,000 elements. Counting each as this many bytes keeps it below that. */
+/** A batch may have 100,000 elements. Adding this many bytes to its size for each element keeps it below that limit. */
 const ELEMENT_BYTES = 48
 const SINGLE_REQUESTS_MAX = 16
 
 /**
- * Yields the results for at most 1000 keys in order, in groups that are bounded in bytes. The keys that a batch leaves out
- * may be large, so only a few of them are read for each group.
+ * Yields the results for at most 1000 keys in order, in groups that are bounded in bytes. The keys that a batch leaves
+ * out may be large, so only a few of them are read for each group.
  */
 export async function* readInGroups(
   keys: readonly string[],
@@ -101,7 +101,9 @@ export class KeyStore {
     this.#options = options
   }
 
-  /** A batch leaves out the keys that need a request of their own. */
+  /**
+   * Reads keys in one batch, or with a request for each. A batch's result lacks the keys that need their own request.
+   */
   async read(keys: readonly string[], isBatched: boolean): Promise<Reads> {
     const gets = keys.map((key): Operation => ({ op: 'get', bucket: this.#bucket, key, isCopy: true }))
     const results = await (isBatched ? this.#batch(gets) : Promise.all(gets.map((get) => this.#single(get))))
@@ -140,7 +142,7 @@ export class KeyStore {
     return results.filter((result) => result !== undefined)
   }
 
-  /** Takes at most 1000 deletions. Under its ETag, one that arrives late cannot remove a newer value. */
+  /** Deletes at most 1000 keys. A deletion with an ETag cannot remove a newer value, even if it arrives late. */
   async delete(deletions: readonly Deletion[]): Promise<Result[]> {
     const ops = deletions.map(({ key, etag }): Operation => ({
       op: 'delete',
@@ -179,7 +181,7 @@ export class KeyStore {
     }
   }
 
-  /** An operation without a result must be sent as a single request. */
+  /** Sends the operations as one batch. The caller must send each operation that gets no result as a single request. */
   async #batch(operations: readonly Operation[]): Promise<(Result | undefined)[]> {
     const { cluster } = this.#attempt
     if (operations.length === 0 || !cluster.hasBatches) return []
@@ -213,7 +215,7 @@ export class KeyStore {
   }
 }
 
-/** A batch carries metadata as text, so its bytes must be UTF-8. */
+/** Whether a batch can carry the value. Batches carry metadata as text, so its bytes must be UTF-8. */
 export function isBatchable({ bytes, meta }: Value): boolean {
   return bytes.length <= BATCHED_VALUE_BYTES_MAX && meta.every(([, value]) => textOfHeader(value) !== null)
 }

@@ -1,6 +1,6 @@
-// The rules of `mirror --into`, which moves a bucket to another name. A mistyped name could be a bucket in use, and after
-// the move the source is deleted while the target holds the only copy. So this mirror creates no bucket, takes over only
-// an empty one, and is bound to one generation of its source.
+// The rules of `mirror --into`, which moves a bucket to another name. A mistyped name could be a bucket in use, and
+// after the move the source is deleted while the target holds the only copy. So this mirror creates no bucket, takes
+// over only an empty one, and is bound to one generation of its source.
 //
 // Invariant: a state that names both generations is stored before the first key is written. A target that holds keys
 // without such a state was filled by something else.
@@ -40,7 +40,10 @@ export async function lookUpNamedTarget(connection: Connection, source: Bucket, 
   return target
 }
 
-/** Returns the state to continue from, which is stored by then. A refusal changes nothing. */
+/**
+ * Checks that the target is empty or was filled by this mirror, and stores and returns the state to continue from. A
+ * refusal changes nothing.
+ */
 export async function claimTarget({
   from,
   to,
@@ -117,7 +120,7 @@ function warnOfOtherQuorums(source: Bucket, target: Bucket, warn: Warn): void {
   )
 }
 
-/** Those of the settings that the bucket has, as arguments of `quorate bucket`. */
+/** Formats the named settings as arguments of `quorate bucket`, leaving out those that the bucket has not set. */
 function pairsOf({ settings }: Bucket, names: readonly string[]): string {
   const pairs = names.filter((name) => settings[name]).map((name) => `${name}=${String(settings[name])}`)
   return escapeText(pairs.join(' '))

@@ -1,10 +1,12 @@
-// Applies the source's change feed to the target, page by page. It copies values, never dots or contexts, which mean nothing
-// in another cluster. Applying a page twice changes nothing, so the cursor is stored only after the page's writes.
+// Applies the source's change feed to the target, page by page. It copies values, never dots or contexts, which mean
+// nothing in another cluster. Applying a page twice changes nothing, so the cursor is stored only after the page's
+// writes.
 //
-// That alone loses nothing, but could add siblings. A write whose outcome is unknown may rest on one replica that is down, or
-// in a hint, and appear after the key was written again or deleted. So the keys of a page are stored with the cursor before
-// they are written. After a restart they are in doubt, as is any key whose write has failed. Once all members of the target are
-// reachable, such keys are compared again, on all replicas, until no write can be on its way any more.
+// This order loses nothing, but could add siblings. A write whose outcome is unknown may remain on one replica that is
+// down, or in a hint, and appear after the key was written again or deleted. So the keys of a page are stored with the
+// cursor before they are written. After a restart they are in doubt, as is any key whose write has failed. Once all
+// members of the target are reachable, the keys in doubt are compared again, on all replicas, until no write can still
+// be in flight.
 //
 // A key that cannot be read or written is stored with the cursor too, and is retried at the start and every minute.
 //
@@ -27,6 +29,7 @@ import type { MirrorState, StateStore } from './mirror-state.ts'
 import { generationOf, type MirrorTarget } from './mirror-target.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
 
+/** One of the mirror's two clusters: the source or the target. */
 export interface Side {
   readonly connection: Connection
   /** Makes an error of `work` say which cluster it concerns. */
@@ -58,17 +61,23 @@ export interface MirrorParts {
 }
 
 const PAGE_KEYS = 1000
-/** Keys that are read one by one are taken in smaller groups, because the size of their values is not known. */
+/** The group size for keys that are read apart from the feed. It is below a page, because their size is not known. */
 const GROUP_KEYS = 100
 const WAIT_MS = 5000
 const RECHECK_MS = 1000
 const RETRY_SKIPPED_MS = 60_000
-/** Twice the timeout of a write, which also leaves time for hinted handoff. */
+/**
+ * How long the target must be fully reachable, with no new key in doubt, before the doubts are cleared. It is twice the
+ * timeout of a write, which also leaves time for hinted handoff.
+ */
 const SETTLE_MS = 10_000
 /** With more keys in doubt, the mirror copies nothing new until they have been compared again. */
 const DOUBTS_MAX = 20_000
 
-/** A loss may have removed keys or rolled them back, and a mirror would do the same to the target. */
+/**
+ * Throws if the source has reported a loss. A loss may have removed keys or rolled them back, and the mirror would do
+ * the same to the target.
+ */
 export function refuseSourceWithLoss({ connection }: Side, bucket?: Bucket): void {
   if (bucket ? connection.losses.affect(bucket.settings) : connection.losses.hasDamage)
     throw new CommandError(
@@ -76,7 +85,10 @@ export function refuseSourceWithLoss({ connection }: Side, bucket?: Bucket): voi
     )
 }
 
-/** `copied` is the generation to which `--into` has bound the mirror. A node that lags may report a lower one. */
+/**
+ * Throws if the source was cleared or deleted since `--into` bound the mirror to the generation `copied`. A lower
+ * `current` generation is accepted, because a node that lags may report one.
+ */
 export function refuseClearedSource(
   { source, target }: Pick<MirrorParts, 'source' | 'target'>,
   copied: number | undefined,
@@ -100,10 +112,14 @@ export class MirrorLoop {
   /** With `--into --from-start`: the stored cursor. The mirror returns to it after the full copy, to miss no delete. */
   #earlierCursor: string | null
   #syncedAtMs: number
-  /** The source would have answered a long poll by this time if it had a change. */
+  /**
+   * The time at which the running long poll ends, or 0. The source answers a poll as soon as it has a change, so
+   * silence until this time means that the target is up to date.
+   */
   #idleUntilMs = 0
   /** When the first page after the last `more: false` arrived. */
   #passBeganAtMs: number | null = null
+  /** The number of completed passes. A pass reads the feed up to a page with `more: false`. */
   #passes = 0
   /** The position of `--prune` in the target's listing; undefined while it has nothing to do. */
   #pruneCursor: string | null | undefined
@@ -143,7 +159,7 @@ export class MirrorLoop {
     return Math.max(0, Date.now() - Math.max(this.#syncedAtMs, this.#idleUntilMs)) / 1000
   }
 
-  /** Returns false when `--once` is done. */
+  /** Does the checks that are due, and copies one page. Returns false when `--once` is done. */
   async step(): Promise<boolean> {
     try {
       return await this.#step()
@@ -171,7 +187,7 @@ export class MirrorLoop {
     return await this.#checkGeneration()
   }
 
-  /** `writing` are the keys that are about to be written. */
+  /** Stores the mirror's state. `writing` are the keys that are about to be written, which are stored as in doubt. */
   save(writing: readonly string[] = []): Promise<void> {
     const { to, store, target } = this.parts
     const doubts = [...new Set([...target.doubts, ...writing])]
@@ -189,7 +205,7 @@ export class MirrorLoop {
     )
   }
 
-  /** Starts over and returns true if the target has lost its keys. */
+  /** Checks whether the target bucket was cleared or deleted. If so, it starts over and returns true. */
   async #checkGeneration(): Promise<boolean> {
     const { to, target } = this.parts
     const known = this.#generation
@@ -205,8 +221,10 @@ export class MirrorLoop {
   }
 
   /**
-   * Call between a read and its write: a loss is recorded only just before its partitions can be read again, and a cleared
-   * source reads as if its keys were deleted. The feed itself refuses a cursor after a clear.
+   * Throws if the source has a loss, or was cleared under `--into`. Call it between reading the source and writing the
+   * target: a loss is recorded only just before its partitions can be read again, and a cleared source reads as if its
+   * keys were deleted. A page of the feed (`isPage`) needs no check for a clear, because the feed then refuses the
+   * cursor.
    */
   async #confirmSource({ isPage = false } = {}): Promise<JsonObject> {
     const { from } = this.parts
@@ -359,7 +377,10 @@ export class MirrorLoop {
     this.#recheckAt = target.doubts.size === 0 ? 0 : now + Math.max(RECHECK_MS, now - beganAt)
   }
 
-  /** Each key has one writer, so a shard prunes only its own keys. Their place in the source decides which those are. */
+  /**
+   * Compares one page of the target's keys with the source, and deletes those that the source lacks. Each key must have
+   * only one writer, so a shard prunes only its own keys, which it knows by their partition in the source.
+   */
   async #prunePage(cursor: string | null): Promise<void> {
     const { to, source, target, options } = this.parts
     const listing = { bucket: target.bucket.name, prefix: '', levels: ['quorum'], cursor } as const

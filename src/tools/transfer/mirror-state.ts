@@ -1,4 +1,5 @@
-// Stores a mirror's position in a bucket of the target, so that the mirror needs no disk and may restart on any machine.
+// Stores a mirror's position in a bucket of the target, so that the mirror needs no disk and may restart on any
+// machine.
 //
 // The position may exceed the value limit. It is then written in parts to one of two slots, and a head record names
 // the current slot. The head is written last, so a mirror that dies in between leaves the earlier position intact.
@@ -11,7 +12,7 @@ import { listPage, readKeys } from './bucket-reader.ts'
 import type { Connection } from './connection.ts'
 
 export interface MirrorState {
-  /** The target has acknowledged every change before it. Null: nothing has been copied. */
+  /** The feed cursor up to which the target has acknowledged every change. Null if nothing has been copied. */
   readonly cursor: string | null
   /** The keys that may have a write in flight, or on too few replicas for a read to find it. */
   readonly doubts: readonly string[]
@@ -21,7 +22,10 @@ export interface MirrorState {
   readonly generation: number | null
   /** The keys that the cursor has passed although they could not be copied. */
   readonly skipped: readonly string[]
-  /** The cluster that got the changes, since a restore can take this record to another. Null from release 0.3.0. */
+  /**
+   * The id of the cluster that got the changes. It is stored because a restore can copy this record to another cluster.
+   * Null in a state from release 0.3.0.
+   */
   readonly targetId: string | null
   /** With `--into`: the generation of the source bucket that the target is a copy of. */
   readonly sourceGeneration?: number | undefined
@@ -56,7 +60,10 @@ const HEADERS = {
   'quorate-sloppy': '?0',
 }
 
-/** With `--into`, the source is a cluster and a bucket. The result has no slash, which separates the parts of a key. */
+/**
+ * The id of a source under `--into`, which names both a cluster and a bucket. It contains no slash, because slashes
+ * separate the parts of a state's key.
+ */
 export function namedSourceId(clusterId: string, bucket: string): string {
   return `${clusterId}:${bucket.replace(/[%/]/g, encodeURIComponent)}`
 }
@@ -79,7 +86,10 @@ export class StateStore {
     this.#key = `${name}/${sourceId}/${shard.replace('/', '-of-')}`
   }
 
-  /** Returns `damaged` if the key holds something else, or its parts do not match it. Default: this shard's own. */
+  /**
+   * Loads a state, by default this shard's own. Returns `damaged` if the key holds something else, or if the parts do
+   * not match the head record.
+   */
   async load(key: string = this.#key): Promise<MirrorState | 'damaged' | null> {
     const stored = await this.#get(key)
     if (stored === null) return null
@@ -149,12 +159,13 @@ export class StateStore {
     return true
   }
 
-  /** Returns false if a smaller value may fit. */
+  /** Writes one key. Returns false if the value was refused as too large and a smaller one may fit. */
   async #put(key: string, body: Buffer): Promise<boolean> {
     const path = kvPath(this.#bucket, key)
     const put = (): Promise<Answer> => this.#connection.ask({ method: 'PUT', path, headers: HEADERS, body })
     let answer = await put()
-    // `--new-buckets refuse` exempts only the default name. If the token may not create another, the refusal says what to do.
+    // `--new-buckets refuse` exempts only the default cursor bucket, so any other must be created. If the token may not
+    // do that, the refusal of the second put tells the user what to do.
     if (answer.status === 404) {
       await this.#connection.ask({ method: 'PUT', path: bucketPath(this.#bucket), json: {} })
       answer = await put()
@@ -164,7 +175,7 @@ export class StateStore {
     return true
   }
 
-  /** A retried write may leave siblings, and the newest counts. */
+  /** Reads the newest value of a key, since a retried write may have left siblings. */
   async #get(key: string): Promise<Buffer | null> {
     const groups = await Array.fromAsync(
       readKeys(this.#connection, [key], { bucket: this.#bucket, levels: ['quorum'] }),

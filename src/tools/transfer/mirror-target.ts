@@ -1,8 +1,8 @@
 // The bucket that a mirror writes: creates it, and makes its keys equal to the source's.
 //
-// Reads and writes use a majority of the primary replicas, whatever the bucket's settings, so each read sees all that the
-// mirror has written. A write with an unknown outcome adds its key to `doubts`. Writes have no idempotency keys, which the
-// target would store for a day, long after the source has dropped the values.
+// Reads and writes use a majority of the primary replicas, whatever the bucket's settings, so each read sees all that
+// the mirror has written. A write with an unknown outcome adds its key to `doubts`. Writes have no idempotency keys,
+// which the target would store for a day, long after the source has dropped the values.
 
 import { bucketPath } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
@@ -44,8 +44,8 @@ export async function prepareTarget(connection: Connection, { name, settings }: 
 }
 
 /**
- * A generation rises with every clear or deletion of the bucket. Null from nodes before release 0.3.0. Nodes learn of a
- * new one at slightly different times, so `all` returns the highest that any of them reports.
+ * Returns the bucket's generation, which rises with every clear or deletion, or null from nodes before release 0.3.0.
+ * Nodes learn of a new generation at slightly different times, so `all` returns the highest that any of them reports.
  */
 export async function generationOf(
   connection: Connection,
@@ -59,7 +59,10 @@ export async function generationOf(
   return generations.length === 0 ? null : Math.max(...generations.map(Number))
 }
 
-/** The skipped keys are stored with every cursor. So many suggest a cause that concerns the whole bucket. */
+/**
+ * The most keys that can be skipped. They are stored with every cursor, and more of them suggest a cause that concerns
+ * the whole bucket.
+ */
 const SKIPPED_MAX = 10_000
 
 export class MirrorTarget {
@@ -137,7 +140,7 @@ export class MirrorTarget {
 
   #note(outcome: Outcome, key: string): void {
     if (outcome.type === 'failed') this.#fail(key, outcome.reason, outcome.refusal)
-    // The values that an expired one replaced must go too.
+    // The record has no live value, so its key is deleted: the target may still hold the values that it replaced.
     else if (outcome.type === 'expired') this.#absent.push(key)
     else this.#count(key, outcome.type === 'written' ? 'written' : 'unchanged')
   }

@@ -50,7 +50,10 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
   return new MirrorLoop(parts, await (into === undefined ? startingState(parts) : claimTarget(parts)))
 }
 
-/** Refuses to apply one cluster's bucket to the copy of another's, which may be the last one, unless that is confirmed. */
+/**
+ * Returns the state to continue from. Throws if the target was mirrored from a different cluster, because it may be the
+ * last copy of that cluster's data, unless the target is empty or `--new-source` confirms the change.
+ */
 async function startingState({ from, to, source, store, options, warn }: MirrorParts): Promise<MirrorState> {
   const sourceId = from.connection.clusterId
   const targetId = to.connection.clusterId

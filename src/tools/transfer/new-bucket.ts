@@ -1,4 +1,4 @@
-// Finds out what a first write makes of a bucket in a cluster that runs with `--new-buckets`.
+// Finds the mode that an unconfigured bucket gets on its first write, which the cluster's `--new-buckets` decides.
 
 import { bucketPath } from '../../clients/client/transport/http.ts'
 import { jsonObject } from '../command/json-object.ts'
@@ -13,7 +13,7 @@ export async function policyFor(connection: Connection, bucket: Bucket): Promise
   return policy === undefined || (await holdsKeys(connection, bucket)) ? null : policy
 }
 
-/** Like `lookUpBucket`, but with the mode that the bucket has once it is written. */
+/** Like `lookUpBucket`, but an unconfigured bucket has the mode that it will get on its first write. */
 export async function lookUpTarget(connection: Connection, name: string, node?: string): Promise<Bucket> {
   const bucket = await lookUpBucket(connection, name, node)
   const conflict = await policyFor(connection, bucket)

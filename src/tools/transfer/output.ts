@@ -24,15 +24,17 @@ export interface Output extends AsyncDisposable {
   digest(): string
   write(data: Buffer): Promise<void>
   /**
-   * Records a point at which the output can be resumed with `state`. `needsSnapshots` keeps the releases up to 0.4.0 from
-   * resuming there: they would append live data to a file whose header says that it is a snapshot.
+   * Records a point at which the output can be resumed with `state`. `needsSnapshots` keeps the releases up to 0.4.0
+   * from resuming there: they would append live data to a file whose header says that it is a snapshot.
    */
   checkpoint(state: unknown, needsSnapshots: boolean): Promise<void>
   /** Puts the latest checkpoint on disk now. */
   saveCheckpoint(): Promise<void>
   /** Empties a file. It must not be called on a stream. */
   startOver(): Promise<void>
-  /** A file calls `beforeReplacing` when it is on disk, with the path that it is about to get. */
+  /**
+   * Completes the output. A file is synced, `beforeReplacing` is called with its final path, and then it is renamed.
+   */
   finish(beforeReplacing: (path: string) => Promise<void>): Promise<void>
 }
 
@@ -171,7 +173,7 @@ class PartialFile implements Output {
   startOver(): Promise<void> {
     return this.#writing(async () => {
       await this.#requireOwnFile()
-      // The checkpoint goes first, so that a crash leaves none that describes other bytes.
+      // The checkpoint is removed first, so that a crash cannot leave one that describes the discarded bytes.
       this.#unsaved = null
       await rm(`${this.partialPath}.json`, { force: true })
       await this.#handle.truncate(0)
@@ -199,7 +201,7 @@ class PartialFile implements Output {
       await this.#handle.sync()
       await this.#requireOwnFile()
       await beforeReplacing(this.#path)
-      // That may have taken a while.
+      // Check again, because `beforeReplacing` may have taken a while.
       await this.#requireOwnFile()
       await rename(this.partialPath, this.#path)
       this.#unsaved = null
@@ -211,7 +213,7 @@ class PartialFile implements Output {
     })
   }
 
-  /** A second command with the same output replaces the partial file, or appends to it. */
+  /** Throws if a second command with the same output has replaced the partial file, or appended to it. */
   async #requireOwnFile(): Promise<void> {
     const [own, named] = await Promise.all([this.#handle.stat(), stat(this.partialPath)])
     if (own.ino !== named.ino || own.size !== this.bytes) throw new Error('another process is writing the same file')

@@ -46,7 +46,10 @@ export async function runRestore(file: string, options: RestoreOptions, env: Res
   }
 }
 
-/** A prefix without `--bucket` chooses only the buckets that have such keys, so that no other is created. */
+/**
+ * Returns the backup's buckets to restore. `--prefix` without `--bucket` chooses only those that have matching keys, so
+ * that no other bucket is created.
+ */
 function chosenBuckets({ header, counts }: Contents, { bucket: names, prefix }: RestoreOptions): BucketEntry[] {
   if (names === undefined)
     return header.buckets.filter(({ name }) => prefix === undefined || counts.get(name)?.keys !== 0)

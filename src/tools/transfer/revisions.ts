@@ -1,5 +1,5 @@
-// Keeps the revisions of atomic keys from falling when a backup is restored into another cluster. New revisions there start
-// from the clock, and those of the source cluster may be ahead of the clock.
+// Keeps the revisions of atomic keys from falling when a backup is restored into another cluster. New revisions there
+// start from the clock, and those of the source cluster may be ahead of the clock.
 
 import { expectJson, jsonBody } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'

@@ -5,7 +5,7 @@ import { reportsLoss } from '../../core/loss-causes.ts'
 import { type JsonObject, listAt, objectsAt, textAt } from '../command/json-object.ts'
 
 export class SeenLosses {
-  /** Damage may have taken settings too, so it counts for every bucket. */
+  /** Whether a loss was caused by damage. Damage may have destroyed settings too, so it counts for every bucket. */
   hasDamage = false
   /** The `n` of the partitions that a lost disk or a forced removal has left without a copy. */
   readonly #factors = new Set<unknown>()

@@ -13,10 +13,13 @@ import { open } from '../../server/io/open-file.ts'
 import { reasonOf } from '../../server/io/system-error.ts'
 import type { Environment } from './environment.ts'
 
-/** Standard input may be a socket, or the pipe of another user. Neither can be opened by a name such as /dev/stdin. */
+/**
+ * Whether `file` names standard input and must be read as that stream. Standard input may be a socket, or the pipe of
+ * another user, and neither can be opened by a name such as /dev/stdin.
+ */
 export async function isStandardInput(file: string): Promise<boolean> {
   if (file === '-') return true
-  // Opening the file reports these errors.
+  // Errors are ignored here, because opening the file reports them later.
   const target = await followLinks(file).catch(() => null)
   const found = await stat(file).catch(() => null)
   return target?.type === 'own-descriptor' && target.fd === 0 && found?.isFile() !== true
@@ -35,7 +38,7 @@ export async function openBackup(file: string, env: Environment): Promise<FileHa
     if (!isPartial) throw unreadable
     throw new UsageError(`${unreadable.message}; the backup is incomplete, and "quorate backup --resume" continues it`)
   }
-  // The iteration reports an error, also one that comes before it starts.
+  // The listener only prevents an unhandled event. Iterating over the stream throws the error, even an earlier one.
   const chunks = createReadStream(file).on('error', () => {})
   try {
     return await temporaryCopy(file, chunks)

@@ -40,7 +40,7 @@ export function oncePerTurn(show: () => void): () => void {
   }
 }
 
-/** Reasons that name a key are all different, so their number is bounded. */
+/** The most distinct reasons that are counted. A limit is needed, because reasons that name a key are all different. */
 const REASONS_MAX = 100
 
 /** The outcomes of the records of an import or a restore. */

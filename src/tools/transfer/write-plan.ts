@@ -11,7 +11,7 @@ export type WritePlan =
   /** With `replaces`, the first value supersedes what was read. The others become its siblings. */
   | { readonly type: 'write'; readonly values: readonly Value[]; readonly replaces: boolean }
 
-/** Leaves out what has expired, and all but the newest sibling if the bucket keeps one value. */
+/** Returns the values to write: those that have not expired, and only the newest if the bucket keeps no siblings. */
 export function wantedValues(values: readonly Value[], keepsSiblings: boolean): readonly Value[] {
   const now = Date.now()
   const live = values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) > now)
@@ -42,7 +42,9 @@ export function planWrite(
   return missing.length === 0 ? { type: 'unchanged' } : { type: 'write', values: missing, replaces: false }
 }
 
-/** Whether the stored values are the oldest wanted ones, so that adding the others gives the wanted order of siblings. */
+/**
+ * Whether the stored values are the oldest wanted ones, so that adding the others gives the wanted order of siblings.
+ */
 export function areOldestOf(
   wanted: readonly Value[],
   stored: readonly Value[],

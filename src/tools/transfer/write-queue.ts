@@ -2,8 +2,8 @@
 //
 // A backup is in hash order. Batches in that order would keep one partition's replicas busy while the other members
 // wait, and a member that is no replica would have to forward every write. So each record waits in the queue of the
-// member that should coordinate it, and the members take turns. The writer reads ahead until several members have a full
-// batch, within fixed limits. A partition beyond those limits is written alone.
+// member that should coordinate it, and the members take turns. The writer reads ahead until several members have a
+// full batch, within fixed limits. A partition that alone exceeds those limits is written without others beside it.
 //
 // Invariant: at most one record of a key is in a member's queue or in flight. Later ones wait for it, in order, so a
 // change of the ring cannot reorder them.
@@ -13,7 +13,7 @@ export interface Queued {
   readonly bytes: number
 }
 
-/** Both results may change at any time. */
+/** Says which member should coordinate each write. The answers may change at any time. */
 export interface Coordinators {
   /** The number of members that records are divided among. */
   count(): number
@@ -33,7 +33,7 @@ interface MemberQueue<Job> {
   batches: number
 }
 
-/** Within these bounds, there is one batch in flight for each member. */
+/** The bounds on the number of batches in flight. Between them, there is one batch for each member. */
 export const BATCHES_IN_FLIGHT = { min: 4, max: 16 }
 /** The most records that are queued, as a multiple of those in flight. */
 export const READ_AHEAD_FACTOR = 16
@@ -43,7 +43,7 @@ export const HELD_BYTES_MAX: number = 32 * 1024 * 1024
 export class WriteQueue<Job extends Queued> {
   readonly #concurrency: number
   readonly #coordinators: Coordinators
-  /** The member whose last turn is the longest ago comes first. */
+  /** The queue of each member. The map is ordered by their last turns, the least recent first. */
   readonly #queues = new Map<string | null, MemberQueue<Job>>()
   /** For each key that is queued or in flight, its later records, if any. */
   readonly #successors = new Map<string, Job[] | null>()
@@ -86,7 +86,7 @@ export class WriteQueue<Job extends Queued> {
     else successors.push(job)
   }
 
-  /** Returns null if no batch can start now. Pass the result to `release` when it has ended. */
+  /** Takes the next batch, or returns null if none can start now. Pass the batch to `release` when it has ended. */
   take(): Batch<Job> | null {
     const batchesMax = this.#batchesMax
     const jobsMax = Math.min(this.#batchJobsMax, this.#concurrency - this.#inFlight)
@@ -142,8 +142,8 @@ export class WriteQueue<Job extends Queued> {
   }
 
   /**
-   * Prefers a full batch, and then the member with the fewest batches in flight. Records without a member count as a
-   * full batch, because no others may ever join them.
+   * Chooses the queue of the next batch. It prefers a full batch, and then the member with the fewest batches in
+   * flight. Records without a member count as a full batch, because no others may ever join them.
    */
   #next(jobsMax: number): MemberQueue<Job> | null {
     const rank = ({ member, jobs, batches }: MemberQueue<Job>): number =>

@@ -7,7 +7,7 @@ import { BrokenInput } from '../input/item.ts'
 import { keyOf, type KeyPosition, positionOf, precedes, type Section, sectionsOf } from './lines.ts'
 
 export interface Base {
-  /** As the user has named it. */
+  /** The file's name as the user gave it. */
   readonly file: string
   readonly backup: BackupFile
   readonly header: BackupHeader
@@ -42,7 +42,7 @@ export async function checkOrder({ backup, header }: Base, onProgress: OnProgres
   return sha256
 }
 
-/** Throws BrokenInput unless the line follows `previous`. */
+/** Returns the position of the line's key. Throws BrokenInput unless it comes after `previous`. */
 export function nextPosition(bucket: string, previous: KeyPosition | null, line: Buffer): KeyPosition {
   const position = positionOf(bucket, keyOf(line))
   if (previous === null || precedes(previous, position)) return position

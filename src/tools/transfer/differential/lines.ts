@@ -31,7 +31,10 @@ export function precedes(a: KeyPosition, b: KeyPosition): boolean {
   return (compareHash64(a.hash, b.hash) || compareText(a.key, b.key)) < 0
 }
 
-/** Stands for a key that only the base has. It has no field `key`, so that no reader takes it for a record. */
+/**
+ * The line for a gone key: one that the base has and the cluster no longer does. It has no field `key`, so that no
+ * reader takes it for a record.
+ */
 export function goneLine(key: string): string {
   return `${JSON.stringify({ gone: key })}\n`
 }
@@ -45,7 +48,7 @@ export function isGone(line: Buffer): boolean {
   return !startsRecord(line) && !jsonObject(parseJson(line.toString())).has('key')
 }
 
-/** Takes a record, or the line of a gone key. */
+/** Returns the key of a record's line, or of a gone key's line. */
 export function keyOf(line: Buffer): string {
   if (startsRecord(line)) {
     const written = line.toString('utf8', RECORD_START.length, line.indexOf(QUOTE, RECORD_START.length))
@@ -62,7 +65,7 @@ function startsRecord(line: Buffer): boolean {
   return true
 }
 
-/** Each line includes its line feed. Whatever follows the last one is left out. */
+/** Splits text into lines, each with its line feed. Any text after the last line feed is left out. */
 export function splitLines(text: Buffer): Buffer[] {
   const lines: Buffer[] = []
   let start = 0
@@ -95,7 +98,7 @@ export async function* sectionsOf(text: AsyncIterable<Buffer>): AsyncGenerator<S
   }
 }
 
-/** Each chunk that it yields ends with a line feed. */
+/** Regroups the text into chunks that each end with a line feed. */
 async function* wholeLines(text: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
   const unfinished: Buffer[] = []
   for await (const chunk of text) {

@@ -7,7 +7,7 @@ import { isGone, keyOf, type KeyPosition, positionOf, precedes, sectionsOf } fro
 
 const CHUNK_BYTES = 64 * 1024
 
-/** The header is that of the differential backup, so it alone says which buckets there are. */
+/** Yields the merged text. It has the header of the differential backup, which alone says which buckets there are. */
 export async function* mergedText(
   difference: AsyncIterable<Buffer>,
   base: Base,

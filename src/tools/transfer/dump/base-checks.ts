@@ -22,7 +22,10 @@ function unfitBase(file: string, reason: string): CommandError {
   )
 }
 
-/** It compares inodes, because links and descriptors give a file many names. */
+/**
+ * Throws if the output would overwrite the base. It compares inodes, because links and descriptors give a file many
+ * names.
+ */
 export async function refuseOverwritingBase(
   base: FileHandle,
   file: string,
@@ -56,7 +59,10 @@ export async function checkBase(handle: FileHandle, file: string, progress: Prog
   }
 }
 
-/** An unreadable key would get the value that it has in the other cluster. */
+/**
+ * Throws if the base is from another cluster. An unreadable key keeps the base's value, which would then be foreign
+ * data.
+ */
 export function refuseForeignBase({ file, header }: Base, clusterId: string): void {
   if (header.clusterId !== clusterId) throw unfitBase(file, 'it is a backup of a different cluster')
 }

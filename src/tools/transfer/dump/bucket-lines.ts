@@ -1,5 +1,6 @@
-// Reads all records of a bucket as the lines of an export. A page of the listing brings the lines of the keys on which
-// the replicas agree. The other keys are read one by one, and put in their places.
+// Reads all records of a bucket as the lines of an export. A page of the listing includes the lines of the keys on
+// which the replicas agree. It only names the other keys, the unread ones, which are then read separately and put in
+// their places.
 //
 // Listing and reading both use primary replicas only, at a level that overlaps every strict write. So every strict
 // write that was acknowledged before the first page is included, unless a later write or its expiry has replaced it.
@@ -43,7 +44,7 @@ interface OpenPage {
 
 /** The number of pages whose unread keys are fetched before their turn. */
 const PAGES_AHEAD = 3
-/** The first page is short, because its unread keys may be large. */
+/** The number of keys in the first page. It is small, because the size of the values is not known yet. */
 const PAGE_KEYS_FIRST = 100
 
 export async function* readBucket(connection: Connection, options: ReaderOptions): AsyncGenerator<ReaderEvent, void> {
@@ -116,7 +117,10 @@ async function* recordsOf(
   yield { type: 'records', lines: page.lines.subarray(copied), keys: page.keys, values: page.values, lost: [] }
 }
 
-/** Reads what the reachable replicas hold. Values come with the listing, because a GET of an atomic key needs a majority. */
+/**
+ * Reads what the reachable replicas hold. Values come with the listing, because a GET of an atomic key needs a
+ * majority.
+ */
 export async function* salvageBucket(
   connection: Connection,
   options: ReaderOptions,
@@ -142,7 +146,7 @@ export async function* salvageBucket(
   } while (cursor !== null)
 }
 
-/** A listing leaves out the values that are too large for it. */
+/** Converts the items of a listing to lines. A key whose values were too large for the listing counts as unread. */
 function contentOf(items: readonly JsonObject[]): PageContent {
   const lines: Buffer[] = []
   const unread: { key: string; offset: number }[] = []

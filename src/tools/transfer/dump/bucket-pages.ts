@@ -1,8 +1,9 @@
 // Yields the pages of a bucket in order, while it fetches several ranges of partitions at once. One cursor would keep
 // only the replicas of one partition busy.
 //
-// Invariants: the cursor of each page continues with the page after it, so a run can resume from any of them. At most
-// `RANGES` × (`PAGES_PER_RANGE` + 1) pages are held, and a larger partition waits after those until it is the first.
+// Invariants: the cursor of each page leads to the page after it, so a run can resume from any page. At most `RANGES` ×
+// (`PAGES_PER_RANGE` + 1) pages are held in memory. A range with more pages than its share pauses until all earlier
+// ranges have been yielded.
 
 import { PAGE_OF_LINES_KEYS_MAX } from '../../../support/export-record.ts'
 import { PAGE_KEYS_MAX } from '../bucket-reader.ts'
@@ -13,15 +14,18 @@ export type FetchPage = (request: PageRequest, limit: number) => Promise<Page>
 
 const RANGES = 4
 const PAGES_PER_RANGE = 4
-/** A little below the size at which a node ends a page, because the replicas would scan the rest in vain. */
+/**
+ * The target size of a page's lines. It is a little below the size at which a node cuts a page short, because the
+ * replicas would have scanned the rest of that page in vain.
+ */
 const LINE_BYTES = 900_000
-/** The size of a page together with its unread keys. */
+/** The target size of a page together with the records of its unread keys. */
 const PAGE_BYTES = 4 * 1024 * 1024
 
 export class BucketPages {
   readonly #fetchPage: FetchPage
   #limit: number
-  /** The keys in a recent full page. A node that gives way to clients sends fewer than the limit. */
+  /** The number of keys in a recent full page. It is below the limit while a node gives priority to other clients. */
   #keysPerPage: number = PAGE_KEYS_MAX
 
   constructor(fetchPage: FetchPage, firstLimit: number) {
@@ -29,7 +33,7 @@ export class BucketPages {
     this.#fetchPage = fetchPage
   }
 
-  /** Sizes the next pages by this one, whose unread keys have taken `unreadBytes`. */
+  /** Adjusts the key limit of later pages to the size of this page. `unreadBytes` is the size of its unread records. */
   noteSize(page: Page, unreadBytes: number): void {
     if (keysIn(page) === 0) return
     const { length } = page.lines
@@ -46,7 +50,7 @@ export class BucketPages {
     if (fromOlderNode !== null) return yield* fromOlderNode
     let { cursor } = first
     for await (const page of this.#rangesAfter(first, start === null)) {
-      // An older node has ignored the range, so the rest takes one cursor.
+      // An older node has ignored the range, so the remaining pages are fetched one after another.
       if (page.reach === null) break
       yield page
       cursor = page.cursor

@@ -28,7 +28,8 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
     if (lines.length > 0) await output.write(await layout.encode(lines))
   }
   const sink = await layout.openSink(write, position, run.connection)
-  // The line waits for the first page, so that a pipe that loses its snapshot before then does not get it twice.
+  // The bucket's line is written only once the first page has arrived. Otherwise a pipe that loses its snapshot before
+  // that page would get the line twice.
   let bucketLine = cursor === null ? layout.bucketLine(bucket) : ''
   let fraction = 0
   let hasGap = false

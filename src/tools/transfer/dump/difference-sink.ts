@@ -1,5 +1,5 @@
-// Writes how the records of a bucket differ from those of a base. Both come in the order of a listing, so one merge finds
-// the differences. Most lines are equal, and cost only a comparison of their bytes.
+// Writes how the records of a bucket differ from those of a base. Both come in the order of a listing, so one merge
+// finds the differences. Most lines are equal, and cost only a comparison of their bytes.
 
 import { CommandError } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
@@ -19,7 +19,7 @@ import type { RecordSink, WriteLines } from './record-sink.ts'
 import { unreadableAmong } from './unreadable-keys.ts'
 
 const PENDING_KEYS_MAX = 1000
-/** Each write is compressed by itself, and the few changes of one page would hardly shrink. */
+/** Lines are collected up to this size, because each write is compressed by itself and a small one hardly shrinks. */
 const WRITE_BYTES_MIN = 32 * 1024
 
 export class DifferenceSink implements RecordSink {
@@ -84,7 +84,7 @@ export class DifferenceSink implements RecordSink {
   }
 
   async endPage(isLast: boolean): Promise<void> {
-    // A resumed run would not know the unreadable keys that follow the page's last record.
+    // Move past the unreadable keys that follow the page's last record now, because a resumed run would not know them.
     for (const key of this.#lost) {
       const position = positionOf(this.#bucket, key)
       if (this.#isAhead(position) && (await this.#advanceTo(position)) !== null) this.#keepUnreadable()
@@ -110,7 +110,10 @@ export class DifferenceSink implements RecordSink {
     }
   }
 
-  /** Passes the base's records up to `end`, or all that the bucket has left. Returns the one at `end`, if any. */
+  /**
+   * Moves through the base up to and including `end`, or to the end of the bucket if that is null. The keys before
+   * `end` are only in the base, so they are gone or unreadable. Returns the base's record at `end`, if it has one.
+   */
   async #advanceTo(end: KeyPosition | null): Promise<Buffer | null> {
     const base = this.#base
     this.#state.lastKey = end?.key ?? null

@@ -20,7 +20,8 @@ export function differentialLayout(
     async list(connection) {
       const listing = await full.list(connection)
       if (names.length > 0 || !(listing.isPartial === true || connection.losses.hasDamage)) return listing
-      // A bucket without settings is listed only for its keys, and all of those may be unreadable.
+      // An unconfigured bucket is listed only if it has keys, and all its keys may be unreadable. So the base's
+      // unconfigured buckets are added to the list.
       const buckets = [...listing.buckets]
       const listed = new Set(buckets.map(({ name }) => name))
       for (const { name, configured } of base.header.buckets)

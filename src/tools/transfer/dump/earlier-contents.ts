@@ -1,4 +1,4 @@
-// Reads what the file holds that an export or a backup is about to replace. It looks only at the start of each line,
+// Summarizes the existing file that an export or a backup is about to replace. It looks only at the start of each line,
 // so it takes a small part of the time that writing the file took.
 
 import { createReadStream } from 'node:fs'

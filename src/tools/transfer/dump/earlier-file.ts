@@ -1,8 +1,9 @@
 // Decides what becomes of the file that a finished export or backup replaces.
 //
-// A scheduled job must go on working when keys are deleted on purpose, so the new file always gets the name. If it is
-// worse for a reason that a normal day does not bring, the earlier file is kept under another name. If it has only
-// shrunk, a copy after each run could fill the disk, so the command just warns.
+// A scheduled job must go on working when keys are deleted on purpose, so the new file always gets the name. If the new
+// file is worse for an unusual reason, such as being incomplete or empty, the earlier file is kept under another name.
+// If the new file only has fewer keys, the command just warns, because keeping a copy after each run could fill the
+// disk.
 
 import { lstat, rename } from 'node:fs/promises'
 import { EXIT } from '../../command/exit-status.ts'
@@ -12,10 +13,13 @@ import { type EarlierContents, earlierContents } from './earlier-contents.ts'
 import type { Position } from './position.ts'
 import type { Run } from './run.ts'
 
-/** The most that are listed; the rest are only counted. */
+/** The most buckets that a message names; the rest are only counted. */
 const BUCKETS_NAMED_MAX = 5
 
-/** Call it when the new file is on disk, just before that is renamed to `path`. */
+/**
+ * Keeps the file at `path` under another name, or warns, if the new file is worse. Call it when the new file is on
+ * disk, just before it is renamed to `path`.
+ */
 export async function protectEarlierFile(path: string, run: Run, position: Position): Promise<void> {
   const earlier = await earlierContents(path)
   if (earlier === null) return
@@ -65,7 +69,7 @@ function listOf(buckets: readonly string[]): string {
   return others > 0 ? `${named} and ${counted(others, 'other bucket')}` : named
 }
 
-/** A file that an earlier run has kept is not replaced either. */
+/** Appends a number to `wanted` if that name is taken, so that a file that an earlier run has kept is not replaced. */
 async function unusedName(wanted: string): Promise<string> {
   let name = wanted
   for (let number = 2; (await lstat(name).catch(() => null)) !== null; number++) name = `${wanted}.${number}`

@@ -1,5 +1,5 @@
-// What sets a backup apart from an export. Both write the records of some buckets as lines. A backup adds a header, a line
-// before each bucket and a checksum, and is always compressed.
+// What sets a backup apart from an export. Both write the records of some buckets as lines. A backup adds a header, a
+// line before each bucket and a checksum, and is always compressed.
 
 import { markedBackupLineOf, markedExportLineOf } from '../../../support/export-record.ts'
 import { type BaseReference, bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
@@ -34,7 +34,7 @@ export interface Layout {
   bucketLine(name: string): string
   /** Marks the line of the first record that is live data, after a snapshot was abandoned. */
   markedLine(line: string): string
-  /** For the bucket at `position`, from its cursor on. */
+  /** Opens the sink for the records of the bucket at `position`, from its cursor on. */
   openSink(write: WriteLines, position: Position, connection: Connection): Promise<RecordSink>
   encode(lines: string | Buffer): Promise<Buffer>
   /** Writes what follows the last bucket. */

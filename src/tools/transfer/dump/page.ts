@@ -25,7 +25,7 @@ export interface Page extends Lines {
   readonly unread: readonly { readonly key: string; readonly offset: number }[]
   /** Null after the last page. */
   readonly cursor: string | null
-  /** Null if the node is an older one. */
+  /** The partition in which the next page begins, and the number of partitions. Null from a node before 0.8.0. */
   readonly reach: Pick<PageHead, 'partition' | 'partitions'> | null
   /** The share of the bucket that has been listed, or 0 if the page does not tell. */
   readonly fraction: number
@@ -82,7 +82,7 @@ export function pageIn(answer: Answer): Page | null {
   }
 }
 
-/** The fields that the pages of all releases have. */
+/** Reads the fields that the pages of all releases have. */
 export function endOf(head: JsonObject): Pick<Page, 'cursor' | 'isResyncing' | 'mayLackKeys'> {
   return {
     cursor: flagAt(head, 'more') ? textAt(head, 'cursor') : null,

@@ -1,7 +1,7 @@
 // Decides where a pass over the buckets starts and which snapshot it reads, and what follows if the snapshot is lost.
 //
-// Records of two instants can hold half a transaction, so a file whose snapshot is lost starts over. A pipe cannot take
-// back what it has written. It continues with live data, and says so in the output.
+// A mix of records from two instants can hold half a transaction, so a file whose snapshot is lost starts over. A pipe
+// cannot take back what it has written. It continues with live data, and says so in the output.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
@@ -14,9 +14,12 @@ import type { Position, SavedPosition, SnapshotState } from './position.ts'
 import { isSalvage, type Run, type SnapshotPolicy } from './run.ts'
 import { OBSTACLE_MS_MAX, SnapshotLost } from './snapshot.ts'
 
-/** The number of snapshots that one run takes for a file. */
+/** The most snapshots that one run takes for a file. */
 const TRIES_MAX = 3
-/** Each request for a snapshot can hold up writes for a moment, so they are not repeated as fast as reads. */
+/**
+ * The pause after a snapshot was refused. It is longer than between reads, because each request can hold up writes
+ * briefly.
+ */
 const OBSTACLE_PAUSE_MS = 500
 
 /** Marks the position if a loss may have taken keys of the chosen buckets. */
@@ -35,7 +38,7 @@ export async function writeBuckets(run: Run): Promise<Position> {
   const resumed = await resume(run)
   let position = resumed ?? (await begin(run, policy))
   for (let tries = resumed === null ? 1 : 0; ; tries++) {
-    // The loss may be accepted before a later run resumes this one.
+    // Record a loss in the position now, because the operator may accept it before a later run resumes this one.
     await noteLosses(run, position)
     const cause = await copyUntilLost(run, position)
     if (cause === null) return position
@@ -76,7 +79,7 @@ function unmetRequirement(why: string): CommandError {
   return new CommandError(`--require-snapshot is not met, because ${why}`, EXIT.quorumNotMet)
 }
 
-/** Null if the run starts from the beginning. */
+/** Returns the position at which `--resume` continues, or null if the run starts from the beginning. */
 async function resume(run: Run): Promise<Position | null> {
   const { layout, options, policy, output, keeper, env } = run
   const { command } = layout
@@ -113,7 +116,9 @@ async function countAtomicBuckets({ layout, connection }: Run, saved: SavedPosit
   return buckets.filter((bucket) => isAtomicEntry(bucket) && names.has(bucket.name)).length
 }
 
-/** Replaces what an earlier pass has written, but only once the new one can start. */
+/**
+ * Starts a pass at the first bucket. What an earlier pass has written is discarded only once the new pass can start.
+ */
 async function begin(run: Run, policy: SnapshotPolicy): Promise<Position> {
   const { layout, connection, output } = run
   const { startedAt, listing, snapshot } = await plan(run, policy)
@@ -139,13 +144,16 @@ async function begin(run: Run, policy: SnapshotPolicy): Promise<Position> {
 }
 
 interface Plan {
-  /** It precedes the listing and the snapshot, so that both have every write that was acknowledged before it. */
+  /** A time before the listing and the snapshot, so that both have every write that was acknowledged before it. */
   readonly startedAt: string
   readonly listing: Listing
   readonly snapshot: SnapshotState
 }
 
-/** Lists the buckets anew for each request for a snapshot, because the obstacle may be that they have changed. */
+/**
+ * Lists the buckets, and takes a snapshot of the atomic ones if the policy asks for it. Each retry lists them anew,
+ * because a change of the buckets may be why the snapshot was refused.
+ */
 async function plan({ layout, connection, keeper, env }: Run, policy: SnapshotPolicy): Promise<Plan> {
   let giveUpAt: number | undefined
   for (;;) {
@@ -153,7 +161,8 @@ async function plan({ layout, connection, keeper, env }: Run, policy: SnapshotPo
     const listing = await layout.list(connection)
     const live: Plan = { startedAt, listing, snapshot: { type: 'none' } }
     const atomic = listing.buckets.filter(isAtomicEntry).map(({ name }) => name)
-    // A backup without atomic buckets has no transaction to split. Whoever exports one bucket asks for its snapshot.
+    // A backup without atomic buckets meets `--require-snapshot`, because it has no transaction to split. An export
+    // does not, because the user has asked for a snapshot of that very bucket.
     if (atomic.length === 0 && policy === 'required' && layout.command === 'export')
       throw unmetRequirement(`${quote(layout.names[0] ?? '')} is not an atomic bucket, and only those have snapshots`)
     if (atomic.length === 0 || policy === 'none') return live

@@ -6,7 +6,10 @@ export type SnapshotState =
   | { readonly type: 'reading'; readonly id: string; readonly takenAt: string }
   /** All atomic buckets were read from one snapshot. */
   | { readonly type: 'complete'; readonly takenAt: string }
-  /** The output began with a snapshot and continues with live data. `isMarked`: a record has said so. */
+  /**
+   * The output began with a snapshot and continues with live data. `isMarked` is true once a record has the mark for
+   * that.
+   */
   | { readonly type: 'abandoned'; readonly isMarked: boolean }
 
 /** How far a differential backup has compared the cluster with its base. */

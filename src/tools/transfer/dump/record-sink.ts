@@ -1,10 +1,13 @@
-// The step between reading a bucket and writing it, which decides what the file gets of its records.
+// The step between reading a bucket and writing it, which decides which of its records go into the file.
 
 export type WriteLines = (lines: Buffer) => Promise<void>
 
 /** Takes the records of one bucket, in the order of its listing. It may change the position. */
 export interface RecordSink {
-  /** `lines` are whole lines. An unreadable key, or a gap in the position, must be known before any line after it. */
+  /**
+   * Takes whole lines, and the keys among them that could not be read. The sink must learn of an unreadable key, and
+   * the position must record a gap (`isPartial`), no later than the first line that follows it.
+   */
   add(lines: Buffer, lost: readonly (readonly [key: string, reason: string])[]): Promise<void>
   /** Must precede the checkpoint of each page. */
   endPage(isLast: boolean): Promise<void>

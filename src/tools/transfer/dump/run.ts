@@ -24,7 +24,7 @@ export interface DumpOptions {
 export type SnapshotPolicy = 'none' | 'preferred' | 'required'
 
 export interface Run {
-  /** As the user has named it. */
+  /** The file's name as the user gave it. */
   readonly file: string
   readonly destination: Destination
   readonly layout: Layout
@@ -37,6 +37,7 @@ export interface Run {
   readonly env: Environment
 }
 
+/** Whether the run is a salvage (`--r 1`), which saves what the reachable replicas hold and needs no quorum. */
 export function isSalvage({ r }: DumpOptions): boolean {
   return r === 1 || r === 'one'
 }

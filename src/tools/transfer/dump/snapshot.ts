@@ -1,4 +1,5 @@
-// The snapshot from which an export or a backup reads its atomic buckets: how it is taken, kept alive, read and released.
+// The snapshot from which an export or a backup reads its atomic buckets: how it is taken, kept alive, read and
+// released.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { failureOfResponse } from '../../../clients/client/transport/http.ts'
@@ -17,9 +18,12 @@ import { endOf, linesOf, type Page, pageIn, type PageRequest, queryOf } from './
 
 /** How long an obstacle to taking or reading a snapshot may last, unless `--retry-for` is shorter. */
 export const OBSTACLE_MS_MAX = 5000
-/** A snapshot gives way to others after five seconds without use, so one of these reads may fail. */
+/**
+ * The interval of the reads that keep a snapshot alive. After five seconds without a read, a snapshot can be evicted to
+ * make room for another, so this interval allows for one read to fail.
+ */
 const KEEP_ALIVE_INTERVAL_MS = 2000
-/** A snapshot ends by itself, so a command does not wait long for its release. */
+/** How long a command waits for the release of a snapshot. It is short, because an unused snapshot expires anyway. */
 const RELEASE_MS_MAX = 3000
 
 export interface Taken {
@@ -48,7 +52,9 @@ export class SnapshotKeeper implements AsyncDisposable {
     this.#connection = connection
   }
 
-  /** Does not wait for an obstacle to pass. Throws if the token may not read the buckets. */
+  /**
+   * Takes a snapshot and keeps it alive. A refusal is returned at once. Throws if the token may not read the buckets.
+   */
   async take(buckets: readonly string[]): Promise<Taken | Refusal> {
     let answer: Answer
     try {
@@ -78,7 +84,10 @@ export class SnapshotKeeper implements AsyncDisposable {
     }
   }
 
-  /** Reads from `bucket` now and then, because the output may block for longer than an unused snapshot lasts. */
+  /**
+   * Keeps a snapshot alive by reading from `bucket` at intervals, because the output may block for longer than an
+   * unused snapshot lasts.
+   */
   keep(id: string, bucket: string): void {
     this.release()
     const path = `/v1/kv/${encodeURIComponent(bucket)}?${new URLSearchParams({ snapshot: id, limit: '1', values: 'false' })}`
@@ -86,7 +95,7 @@ export class SnapshotKeeper implements AsyncDisposable {
     this.#kept = { id, timer }
   }
 
-  /** Returns at once. Only disposal waits for the answer. */
+  /** Releases the snapshot without waiting for the answer. `untilReleased` and disposal wait for it. */
   release(): void {
     if (this.#kept === null) return
     const { id, timer } = this.#kept
@@ -122,7 +131,7 @@ function refusalOf(answer: Answer, problem: JsonObject): Refusal {
   if (code === null || !isFromNode(answer))
     return { type: 'refused', reason: failure(answer).message, mayPass: status >= 500 || status === 429 }
   if (status === 401 || status === 403) throw failure(answer)
-  // Every member must know snapshots, so it is no use to ask another one.
+  // A snapshot needs the support of every member, so there is no point in asking another node.
   if (status === 404)
     return { type: 'refused', reason: `upgrade-required: ${tooOld(origin)}; upgrade all nodes`, mayPass: false }
   const obstacle = obstacleOf(problem)
@@ -152,7 +161,10 @@ function detailOf(problem: JsonObject): string {
 
 type PageOptions = Omit<ReaderOptions, 'levels'>
 
-/** Throws SnapshotLost only after the end of a page, so a live listing can continue from the last cursor. */
+/**
+ * Reads a bucket from a snapshot. It throws SnapshotLost only between pages, so a live listing can continue from the
+ * last cursor.
+ */
 export async function* readSnapshot(
   connection: Connection,
   id: string,
@@ -189,8 +201,9 @@ function recordOf(item: JsonObject, bucket: string): ExportRecord {
 }
 
 /**
- * Most failures are retried for all of `--retry-for`. A holder that does not answer is not, because every page needs all
- * holders, whereas a new snapshot needs only a majority of the replicas.
+ * Fetches one page of a snapshot. Most failures are retried for all of `--retry-for`, but a holder that does not answer
+ * gets only `OBSTACLE_MS_MAX`: every page needs all holders, whereas a new snapshot needs only a majority of the
+ * replicas.
  */
 async function pageOf(
   connection: Connection,
@@ -206,7 +219,8 @@ async function pageOf(
   let giveUpAt: number | undefined
   const last = await connection.retry(async (attempt) => {
     const response = await attempt.send({ method: 'GET', path })
-    // The holder that blocks the snapshot may be this very node, and waiting for it can use up `--retry-for`.
+    // If this request gets no answer, an earlier `blocked` reply stands. The holder that blocks the snapshot may be
+    // this very node, and waiting for it can use up `--retry-for`.
     reply = blocked
     if (!response.ok) return [response]
     const answer = attempt.answerOf(response)

@@ -8,7 +8,10 @@ import type { Connection } from '../connection.ts'
 import { concernsKey, KeyStore, readInGroups } from '../key-store.ts'
 import type { Position } from './position.ts'
 
-/** Takes at most 1000 keys. It asks the cluster only if the backup is partial or may lack keys. */
+/**
+ * Returns those of at most 1000 keys that are unreadable rather than deleted. It asks the cluster only if the backup is
+ * partial or may lack keys.
+ */
 export async function unreadableAmong(
   keys: readonly string[],
   bucket: string,

@@ -11,12 +11,12 @@ export interface RedisAddress {
   readonly login: readonly Buffer[]
   /** Null without TLS. */
   readonly tls: TlsSettings | null
-  /** Whether it comes from a cluster instead of the user. */
+  /** Whether a Redis Cluster announced this address, rather than the user giving it. */
   readonly isAnnounced: boolean
 }
 
 export interface RedisCredentials extends TlsCredentials {
-  /** Applies if the URL has none. */
+  /** The password to use if the URL has none. */
   readonly password: string | undefined
 }
 
@@ -28,7 +28,8 @@ export function addressOf(text: string, credentials: RedisCredentials): RedisAdd
     throw new UsageError(
       'the URL must have the form redis://[[user]:password@]host[:port][/database], or rediss://… for TLS; in a password, write %, /, ? and # as %25, %2F, %3F and %23',
     )
-  // As in redis-cli, a single word before the "@" is the password, unless one is given apart.
+  // As in redis-cli, a single word before the "@" is the password. If a password is given separately, it is the user
+  // name.
   const words = [url.username, url.password].filter((word) => word !== '').map(percentDecoded)
   if (url.password === '' && password) words.push(Buffer.from(password))
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
@@ -42,7 +43,7 @@ export function addressOf(text: string, credentials: RedisCredentials): RedisAdd
   }
 }
 
-/** A node that the cluster at `seed` announces. Without a host of its own, it has that of `seed`. */
+/** The address of a node that the cluster at `seed` announces. If no host is announced, the host of `seed` is used. */
 export function addressOfNode(
   seed: RedisAddress,
   announcedHost: string | null | undefined,

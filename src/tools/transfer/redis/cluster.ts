@@ -23,7 +23,7 @@ export interface ClusterNode {
   readonly hostName: string | undefined
   readonly flags: readonly string[]
   readonly slots: readonly SlotRange[]
-  /** The slots that it is migrating or importing. A node tells them only about itself. */
+  /** The slots that the node is migrating or importing. Only a node's line about itself lists them. */
   readonly openSlots: readonly number[]
 }
 
@@ -49,13 +49,16 @@ export async function ownersOf(seed: RedisServer): Promise<Primary[]> {
   return [...owners.values()]
 }
 
-/** Null if the server refuses to tell. */
+/** Returns the parsed reply to CLUSTER NODES, or null if the server refuses the command. */
 export async function nodesOf(server: RedisServer): Promise<ClusterNode[] | null> {
   const [reply] = await server.ask([['CLUSTER', 'NODES']])
   return typeof reply === 'string' ? reply.trim().split(/\r?\n/).map(parseNode) : null
 }
 
-/** CLUSTER SLOTS leaves out a primary without slots, but it has keys while it imports its first one. */
+/**
+ * Returns the primaries that own no slots. CLUSTER SLOTS leaves them out, but they hold keys while they import their
+ * first slot.
+ */
 export function primariesWithoutSlots(
   seed: RedisAddress,
   nodes: readonly ClusterNode[],
@@ -71,8 +74,9 @@ export function primariesWithoutSlots(
 }
 
 /**
- * Finds the slots that a primary is migrating, for a user who may not run CLUSTER NODES: in those, it answers ASK for a
- * key that it lacks. Null if the user may not read every key.
+ * Finds the slots that a primary is migrating, for a user who may not run CLUSTER NODES. It asks for an absent key in
+ * each slot, which the primary answers with ASK if the slot is migrating. Returns null if the user may not read every
+ * key.
  */
 export async function probeOpenSlots(server: RedisServer, ranges: readonly SlotRange[]): Promise<number[] | null> {
   const isOwn = (slot: number): boolean => ranges.some(([first, last]) => first <= slot && slot <= last)

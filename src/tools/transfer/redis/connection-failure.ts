@@ -15,7 +15,10 @@ const CLIENT_FLAGS = '--source-tls-cert and --source-tls-key'
 /** The TLS alerts with which a server refuses the certificate of a client (RFC 8446, section 6.2). */
 const REFUSES_CLIENT = /ALERT_(?:UNKNOWN_CA|\w*CERTIFICATE\w*|DECRYPT_ERROR|ACCESS_DENIED)$/
 
-/** For a connection that failed at `stage`, before the server had answered the first commands. */
+/**
+ * Returns the cause and advice for a connection that failed at `stage`, before the server had answered the first
+ * commands.
+ */
 export function explainFailure(failure: unknown, { tls, isAnnounced }: RedisAddress, stage: Stage): string {
   const reason = causeOf(failure)
   if (stage === 'connecting') {
@@ -43,7 +46,10 @@ function openSslReasonOf(failure: unknown): string | undefined {
   return /:SSL routines:[^:]*:([^:]+)/.exec(String(failure))?.[1]
 }
 
-/** Node makes a code of OpenSSL's reason if a read fails, but gives only EPROTO if a write does. */
+/**
+ * Returns the error code of a TLS failure. Node.js derives one from OpenSSL's reason if a read fails, but gives only
+ * EPROTO if a write does.
+ */
 function tlsCodeOf(failure: unknown): string {
   const reason = openSslReasonOf(failure)
   return reason === undefined ? codeOf(failure) : `ERR_SSL_${reason.toUpperCase().replaceAll(' ', '_')}`

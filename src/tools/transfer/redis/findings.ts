@@ -1,8 +1,8 @@
 // Judges whether a scan of a source's servers sees all of its keys.
 //
-// SCAN returns every key that stays on one server from the first call to the last, and it reports no error for any
-// other. So it misses keys without a sign if they move to a server that was read already, or if the server is a replica
-// that has fallen behind. The import therefore surveys the source before and after the scan.
+// SCAN returns every key that stays on one server from the first call to the last, but promises nothing about other
+// keys. It silently misses keys that move to a server that was read already, and keys that a lagging replica lacks. The
+// import therefore surveys the source before and after the scan.
 
 import { counted } from '../../command/text.ts'
 import { describeSlots, uncoveredBy } from './cluster.ts'
@@ -14,11 +14,14 @@ export interface Finding {
   readonly text: string
 }
 
-/** By default, a primary pings its replicas every 10 seconds, and they give up on it after 60. */
+/**
+ * A replica that has not heard from its primary for longer than this gets a warning. By default, a primary pings its
+ * replicas every 10 seconds, and they give up on it after 60.
+ */
 const SILENCE_SECONDS_MAX = 20
 const CLOCK_LEAD_MS_MAX = 5000
 const DATABASES_NAMED_MAX = 20
-/** The commands that take keys away from under a scan, or put them behind its cursor. */
+/** The commands that can make a running scan miss keys, by removing them or by moving them behind its cursor. */
 const MOVING_COMMANDS = ['migrate', 'restore-asking', 'swapdb', 'flushdb', 'flushall', 'cluster|flushslot']
 
 const problem = (text: string): Finding => ({ type: 'problem', text })
@@ -117,7 +120,9 @@ function isCutOff({ info }: ServerState): boolean {
   return info.get('master_link_status') === 'down'
 }
 
-/** Saving a snapshot resets the count of changes, so it can hide some. */
+/**
+ * Whether the server was written to between two surveys. It can miss writes, because saving an RDB resets their count.
+ */
 function wasWrittenTo({ info: earlier }: ServerState, { info: later }: ServerState): boolean {
   const hasSaved = earlier.get('rdb_last_save_time') !== later.get('rdb_last_save_time')
   const changesBefore = hasSaved ? 0 : Number(earlier.get('rdb_changes_since_last_save'))

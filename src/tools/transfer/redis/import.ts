@@ -21,7 +21,7 @@ export interface RedisImportOptions extends WriteOptions {
   readonly dryRun?: boolean
 }
 
-/** What an import sends itself, and Quorate lacks. */
+/** The commands that the import itself sends and Quorate lacks. A dry run does not report them as unsupported. */
 const OWN_COMMANDS = /^(?:memory(?:\|usage)?|client\|no-touch|cluster(?:\|slots|\|nodes)?|hpttl)$/
 
 export async function importFromRedis(

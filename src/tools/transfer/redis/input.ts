@@ -19,7 +19,7 @@ export interface RedisInputOptions extends KeyOptions {
 
 type RecordItem = InputItem & { readonly type: 'record' }
 
-/** For each reason. The rest are only counted. */
+/** The most keys that are named for each reason; the rest are only counted. */
 const KEYS_NAMED_MAX = 100
 const KEY_BYTES_SHOWN = 200
 
@@ -115,7 +115,7 @@ export class RedisInput implements Input {
 class KeysByReason {
   readonly groups = new Map<string, { count: number; readonly keys: string[] }>()
 
-  /** Returns whether the key is among the first, which are named. */
+  /** Counts the key, and returns whether it is among the first `KEYS_NAMED_MAX` with this reason, which are named. */
   add(reason: string, key: string): boolean {
     const group = this.groups.get(reason) ?? { count: 0, keys: [] }
     this.groups.set(reason, group)
@@ -125,7 +125,7 @@ class KeysByReason {
   }
 }
 
-/** A key that is not UTF-8 has `\x` escapes, as in redis-cli. */
+/** Formats a key for messages. A key that is not UTF-8 gets `\x` escapes, as in redis-cli. */
 function textOf(key: string): string {
   const bytes = Buffer.from(key, 'latin1')
   const text = isUtf8(bytes)

@@ -20,7 +20,7 @@ export type KeyOutcome = { readonly key: string } & (
       readonly type: 'record'
       readonly kind: string
       readonly record: ExportRecord
-      /** What the key has and the record lacks. Each completes "the key has". */
+      /** What the Redis key has and the record lacks. Each is a phrase that completes the message "the key has …". */
       readonly differences: readonly string[]
     }
   | { readonly type: 'skipped'; readonly reason: string }
@@ -69,11 +69,11 @@ interface Candidate {
 const PAGE_KEYS = 1000
 const GROUP_BYTES_MAX = 8 * 1024 * 1024
 const READS_MAX = 3
-/** The least that a member takes as JSON, and the most that Redis adds to it in memory. */
+/** The fewest bytes that a collection's member takes as JSON, and the most that Redis adds to it in memory. */
 const MEMBER_BYTES = { jsonMin: 3, overheadMax: 250 }
 /** In Redis's memory and in its replies, the members of a collection take less than this many times their JSON. */
 const EXPANSION_MAX = 4
-/** A day less than a node accepts, since its clock may be behind. */
+/** The longest TTL that is copied. It is a day less than a node accepts, since the node's clock may be behind. */
 const TTL_MS_MAX = (TTL_SECONDS_MAX - 86_400) * 1000
 
 const FIELDS_EXPIRE = 'hash fields that expire in Redis and never expire in the copy'
@@ -204,7 +204,10 @@ async function readValues(
 /** Which fields of a hash expire. `changed` means that the key has to be read again. */
 type FieldTtls = 'none' | 'some' | 'refused' | 'changed'
 
-/** `hashes` has each key's reply to HGETALL. The result is empty if the server has no fields that expire. */
+/**
+ * Finds out which hashes have fields that expire. `hashes` has each key's reply to HGETALL. The result is empty if the
+ * server does not support the expiry of fields.
+ */
 async function readFieldTtls(
   server: RedisServer,
   hashes: ReadonlyMap<string, readonly string[]>,
@@ -233,7 +236,7 @@ function fieldTtlsOf(reply: RedisReply | undefined): FieldTtls {
 function outcomeOf(key: string, error: RedisError, { valueBytesMax }: KeyOptions): KeyOutcome {
   if (error === OVERSIZED) return { key, type: 'skipped', reason: `the value would have over ${valueBytesMax} bytes` }
   if (error.code === 'WRONGTYPE') return { key, type: 'changed' }
-  // The rest of the text may name the key, and skipped keys are counted by reason.
+  // Only the error's code is used: the rest of its text may name the key, and skipped keys are counted by reason.
   return {
     key,
     type: 'skipped',

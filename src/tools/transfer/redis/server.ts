@@ -61,7 +61,7 @@ export class RedisServer implements Disposable {
     await this.#identify()
     if (database !== 0) this.require('SELECT', await this.#setUp('SELECT', database))
     const expireTime = await this.#setUp('PEXPIRETIME', '')
-    // In a cluster, the key belongs to one of the primaries.
+    // In a cluster, the empty key may belong to another primary. MOVED also shows that the command exists.
     this.hasExpireTime = !(expireTime instanceof RedisError) || expireTime.text.startsWith('MOVED')
     // From Redis 7.2 on, this keeps the import from changing which keys are evicted first.
     await this.#setUp('CLIENT', 'NO-TOUCH', 'ON')
@@ -111,7 +111,7 @@ export class RedisServer implements Disposable {
     return reply
   }
 
-  /** Throws if the server cannot serve any key now. Other errors are among the replies. */
+  /** Sends a pipeline and returns its replies, including errors. Throws if the server cannot serve any key now. */
   async ask(commands: readonly RedisCommand[], replyBytesMax: number = REPLY_BYTES_MAX): Promise<RedisReply[]> {
     const replies = await this.#send(commands, replyBytesMax)
     for (const reply of replies) {

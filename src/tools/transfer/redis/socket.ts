@@ -30,7 +30,7 @@ export const OVERSIZED: RedisError = new RedisError('the reply is too large')
 const SILENCE_MS_MAX = 10_000
 const LINE_BYTES_MAX = 64 * 1024
 const DEPTH_MAX = 8
-/** What each element of a reply counts beyond its bytes. */
+/** The bytes that each array element counts against the size limit of a reply, in addition to its content. */
 const ELEMENT_BYTES = 4
 
 export class RedisSocket {
@@ -44,14 +44,17 @@ export class RedisSocket {
     const socket = tls ? connectTls({ host, port, ...connectionOptionsOf(tls) }) : connect(port, host)
     socket.once('connect', () => (this.stage = tls ? 'handshake' : 'open'))
     socket.once('secureConnect', () => (this.stage = 'open'))
-    // The iteration reports an error, also one that comes between two pipelines.
+    // The listener only prevents an unhandled event. The next read throws the error, even one between two pipelines.
     socket.setEncoding('latin1').on('error', () => {})
     socket.on('timeout', () => socket.destroy(new Error(`it sent nothing for ${SILENCE_MS_MAX / 1000} seconds`)))
     this.#socket = socket
     this.#chunks = socket[Symbol.asyncIterator]() as AsyncIterator<string>
   }
 
-  /** Rejects if the connection fails, and is then of no further use. */
+  /**
+   * Sends a pipeline and returns its replies. Rejects if the connection fails, and the socket is then of no further
+   * use.
+   */
   async send(commands: readonly RedisCommand[], replyBytesMax: number): Promise<RedisReply[]> {
     const bulkOf = (word: string | number): string => `$${String(word).length}\r\n${word}\r\n`
     const output = commands.map((words) => `*${words.length}\r\n${words.map(bulkOf).join('')}`).join('')
@@ -99,7 +102,7 @@ export class RedisSocket {
     return this.#take(length)
   }
 
-  /** Also consumes the line break that follows. */
+  /** Consumes `length` bytes and the line break after them, and returns those bytes. */
   #take(length: number): string {
     const text = this.#input.slice(0, Math.max(0, length))
     this.#input = this.#input.slice(length + 2)

@@ -23,7 +23,7 @@ export interface ServerState {
   readonly clockLeadMs: number
   /** The number of keys in each database that has some and is not the one to import. */
   readonly otherDatabases: ReadonlyMap<number, number>
-  /** Its slots by its own account if it gives one, since what other nodes say of it may be out of date. */
+  /** The server's slots. Its own report is preferred, since what other nodes say about it may be out of date. */
   readonly slots: readonly SlotRange[]
   /** The slots that it is migrating or importing. Null if it does not tell. */
   readonly openSlots: readonly number[] | null
@@ -101,7 +101,10 @@ function callsIn(stats: string): Map<string, number> {
   return new Map(lines.map(([, name = '', calls]) => [name, Number(calls)]))
 }
 
-/** The server has read its clock between the two local times. The result is 0 if its time is not a number. */
+/**
+ * How far the server's clock is ahead, at least; negative if it is behind. The server read its clock between the two
+ * local times. The result is 0 if its time is not a number.
+ */
 function leadOf(serverMs: number, askedAtMs: number, answeredAtMs: number): number {
   if (serverMs > answeredAtMs) return serverMs - answeredAtMs
   return serverMs < askedAtMs ? serverMs - askedAtMs : 0
@@ -116,7 +119,7 @@ function databasesIn(info: ReadonlyMap<string, string>): Map<number, number> {
   return databases
 }
 
-/** For a user who may not run INFO. */
+/** Counts the keys of each database with SELECT and DBSIZE, for a user who may not run INFO. */
 async function countDatabases(server: RedisServer): Promise<Map<number, number>> {
   const databases = new Map<number, number>()
   for (let number = 0; number < DATABASES_MAX; number++) {

@@ -30,7 +30,7 @@ export function tlsSettingsOf(host: string, { ca, client, sourceNames, sharedNam
   return { ca, client, names, serverName: names.find(isHostName) }
 }
 
-/** For a node that a verified server has announced at `host`. It may have announced a `hostName` for it too. */
+/** The TLS settings for a node that a verified server has announced at `host`, and possibly with a `hostName`. */
 export function tlsSettingsOfNode(seed: TlsSettings, host: string, hostName: string | undefined): TlsSettings {
   const names = [...new Set([host, ...(hostName ? [hostName] : []), ...seed.names])]
   return { ...seed, names, serverName: isHostName(host) ? host : seed.serverName }

@@ -20,7 +20,7 @@ import { type RestoreOptions, withPrefix } from './options.ts'
 export interface Contents {
   readonly header: BackupHeader
   readonly packing: Packing
-  /** Null unless the packing is the original one, and so is that of the base. */
+  /** The verified checksum. Null if the file or its base was unpacked or repacked. */
   readonly sha256: string | null
   readonly caveats: Caveats
   /** The number of keys in the whole file. */
@@ -44,7 +44,10 @@ export function checkPacking(packing: Packing, file: string, options: RestoreOpt
   )
 }
 
-/** A key that the backup lacks may be deleted only if that proves that the key did not exist. */
+/**
+ * Throws if the backup may be incomplete. `--prune` may delete a key that the backup lacks only if its absence proves
+ * that the key did not exist.
+ */
 export function checkFitForPruning(contents: Contents, env: Environment): void {
   const flaw = flawOf(contents)
   if (flaw !== null)
@@ -78,7 +81,10 @@ export function warnOfCaveats({ salvaged, partial, lost, leftSnapshot, mayLackKe
   if (leftSnapshot) env.warn(`the backup lost its snapshot and continued with live data, so it ${NO_SNAPSHOT}`)
 }
 
-/** As in the summary of a backup, a caveat that does not apply is absent. */
+/**
+ * The fields that describe the backup in a JSON summary. As in `quorate backup`, a caveat that does not apply is
+ * absent.
+ */
 export function jsonOf(contents: Contents): object {
   const { salvaged, partial, lost, mayLackKeys } = contents.caveats
   const snapshot = isSnapshot(contents)

@@ -30,7 +30,7 @@ export class KeyFilter {
     return this.#hasRedisKeys(source) ? keyStartsWith(key, this.#prefix) : key.startsWith(this.#prefix)
   }
 
-  /** False for a part that is no record, and for a record whose key is unknown. */
+  /** Whether the part is a record outside the prefix. False for other parts, and for a record whose key is unknown. */
   skips(source: string, part: BackupPart): boolean {
     if (part.type === 'record') return !this.includes(source, part.record.key)
     return part.type === 'unusable' && part.key !== null && !this.includes(source, part.key)
@@ -46,7 +46,7 @@ export class KeyFilter {
   }
 }
 
-/** Null if the node is too old to say. */
+/** Returns the buckets that serve as Redis databases, or null if the node is too old to say. */
 async function askForDatabases(env: Environment): Promise<string[] | null> {
   await using connection = await env.connect()
   const answer = await connection.ask({ method: 'GET', path: '/v1/redis' })

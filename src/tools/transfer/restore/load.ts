@@ -74,7 +74,7 @@ async function writerOf(run: Run, target: Target, onOutcome: WriterOptions['onOu
   })
 }
 
-/** The refusals of a node that can be known without a write. */
+/** The checks of a dry run, which predict the refusals of a node that can be known without a write. */
 async function checksOf({ connection }: Run, { bucket, change }: Target): Promise<WriterOptions['dryRun']> {
   if (change === null && (await policyFor(connection, bucket)) === 'refuse')
     return { whyRefused: () => 'the cluster refuses writes to new buckets; create this one with "quorate bucket"' }

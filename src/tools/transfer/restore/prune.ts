@@ -24,9 +24,10 @@ import type { Run } from './run.ts'
 import { ScratchList, ScratchSet } from './scratch.ts'
 import type { Target } from './settings.ts'
 
-/** The deletes of a batch share one timeout. */
+/** The most deletes in a batch. It is limited because they share one timeout. */
 const BATCH_KEYS_MAX = 500
 
+/** A key that the cluster has and the backup lacks. */
 interface Surplus extends Deletion {
   readonly bucket: string
 }
@@ -48,7 +49,7 @@ export class Pruner {
     this.#surplus = new ScratchList(listFile)
   }
 
-  /** Makes the list, and returns its length. It changes nothing. */
+  /** Makes the list of keys to delete, and returns its length. It changes nothing in the cluster. */
   async plan(): Promise<number> {
     const { connection, filter, contents, env } = this.#run
     const { clusterId } = contents.header
@@ -85,7 +86,8 @@ export class Pruner {
     const { connection, filter } = this.#run
     const { name: bucket, readLevels: levels, settings } = target.bucket
     // Any replica of a cache may answer a read alone, with a key that the others have evicted. So all replicas are
-    // listed, and the deletes have no condition, which those others would fail.
+    // listed, and the deletes have no condition, because a condition would fail on the replicas that have evicted the
+    // key.
     const isCache = settings['eviction'] === true
     let cursor: string | null = null
     let compared = 0
@@ -109,7 +111,10 @@ export class Pruner {
     } while (cursor !== null)
   }
 
-  /** A key whose value is lost has no ETag, and is deleted without a condition. */
+  /**
+   * Reads the keys, and adds those that exist to the list. A key whose value is lost has no ETag, and is deleted
+   * without a condition.
+   */
   async #addWithEtags(keys: readonly string[], from: Pick<ReaderOptions, 'bucket' | 'levels'>): Promise<void> {
     for await (const group of readResults(this.#run.connection, keys, from)) {
       for (const [key, read] of group)
@@ -122,7 +127,10 @@ export class Pruner {
     this.#count++
   }
 
-  /** Called for each record that is not written because it has expired. `plan` has handled those that it saw expired. */
+  /**
+   * Notes a record that is not written because it has expired. If it had already expired during `plan`, its key was
+   * handled there.
+   */
   noteExpired(bucket: string, key: string): void {
     if (this.#saved.has(idOf(bucket, key))) this.#justExpired.push({ bucket, key })
   }
@@ -203,7 +211,7 @@ function idOf(bucket: string, key: string): string {
   return `${bucket.length}:${bucket}${key}`
 }
 
-/** In a partition with a loss, a node answers with an error instead of "not found". */
+/** Whether a read found no value. In a partition with a loss, a node says so with an error instead of "not found". */
 function isAbsent(read: Found | Failure): boolean {
   return read.ok ? read.values.length === 0 : read.problem?.['absent'] === true
 }

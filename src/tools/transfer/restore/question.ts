@@ -22,7 +22,7 @@ export async function questionOf(run: Run, targets: readonly Target[], deletes: 
   ].join(' ')
 }
 
-/** A dry run without messages, which the real run would repeat. */
+/** Counts what the restore would do, with a dry run. It prints no messages, because the real run would repeat them. */
 async function countEffects(run: Run, targets: readonly Target[]): Promise<Report['counts']> {
   const dryRun = { ...run, options: { ...run.options, dryRun: true }, env: { ...run.env, warn() {}, note() {} } }
   const report = new Report(dryRun, targets)

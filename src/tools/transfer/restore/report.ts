@@ -69,7 +69,7 @@ export class Report {
       this.#run.env.warn(`${subjectOf(bucket, key)} was written during the restore, so it is not deleted`)
   }
 
-  /** Keeps the least keys as examples, so that they do not depend on the order of the answers. */
+  /** Keeps the keys that sort first as examples, so that the examples do not depend on the order of the answers. */
   #offer(effect: Effect, bucket: string, key: string): void {
     const examples = this.#examples[effect]
     const last = examples[EXAMPLES_MAX - 1]

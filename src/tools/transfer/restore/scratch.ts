@@ -19,11 +19,11 @@ export function openScratch(): Promise<FileHandle> {
   return namelessFile().catch(fail)
 }
 
-/** An open-addressing table of 128-bit digests. It never denies a text that was added. */
+/** A set of strings, as an open-addressing table of their 128-bit digests. It has no false negatives. */
 export class ScratchSet {
   readonly #fd: number
   readonly #slots: number
-  /** Keeps chosen keys from crowding one part of the table. */
+  /** A random salt, so that nobody can craft keys that crowd one part of the table. */
   readonly #salt = randomUUID()
   readonly #slot = Buffer.alloc(SLOT_BYTES)
 

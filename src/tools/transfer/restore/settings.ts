@@ -19,7 +19,9 @@ import { sharesTarget, type RestoreOptions } from './options.ts'
 export interface Target {
   /** The bucket of the backup whose keys it gets. */
   readonly source: BucketEntry
-  /** It has the settings that apply after `change`, and the levels at which it can be read now. */
+  /**
+   * The bucket in the cluster, with the settings that apply after `change`, and the levels at which it can be read now.
+   */
   readonly bucket: Bucket
   /** The settings that must still be sent. */
   readonly change: Settings | null
@@ -34,7 +36,10 @@ export interface SettingChange {
   readonly to: unknown
 }
 
-/** A node leaves out settings that have their default and that older nodes do not know. */
+/**
+ * The defaults, for the settings that a node omits: those that have their default value and that older nodes do not
+ * know.
+ */
 const DEFAULTS: Settings = { ...DEFAULT_BUCKET }
 const FIXED: readonly string[] = FIXED_SETTINGS
 
@@ -50,7 +55,10 @@ function textOf(value: unknown): string {
   return typeof value === 'string' ? value : (JSON.stringify(value ?? undefined) ?? 'none')
 }
 
-/** A new bucket has had no other values, so only its differences from the defaults are named. */
+/**
+ * Describes the changes of settings. A new bucket has no earlier values, so only its differences from the defaults are
+ * named.
+ */
 export function describeChanges({ isNew, changes }: Target): string {
   const each = changes.map(({ setting, from, to }) =>
     isNew ? `${setting}=${textOf(to)}` : `${setting} from ${textOf(from)} to ${textOf(to)}`,
@@ -58,7 +66,7 @@ export function describeChanges({ isNew, changes }: Target): string {
   return escapeText(each.join(', '))
 }
 
-/** Changes nothing. Throws if a bucket cannot take the backup's keys. */
+/** Decides which settings each bucket gets, and changes nothing. Throws if a bucket cannot take the backup's keys. */
 export async function planTargets(
   connection: Connection,
   sources: readonly BucketEntry[],
@@ -98,7 +106,10 @@ export async function planTargets(
   )
 }
 
-/** A bucket whose mode is unknown cannot be read before it gets settings, and only its own backup has those. */
+/**
+ * Refuses the options that cannot work on a bucket whose mode is unknown. Such a bucket cannot be read before it gets
+ * settings, and only its own backup has them.
+ */
 function requireOwnSettings(name: string, { dryRun, prune, keepSettings, into }: RestoreOptions): void {
   const given = { '--dry-run': dryRun, '--prune': prune, '--keep-settings': keepSettings, '--into': into }
   const flags = Object.entries(given).flatMap(([flag, value]) => (value ? [flag] : []))
@@ -165,7 +176,7 @@ export async function configureTargets(
     const { bucket, change } = target
     // Other nodes may not have heard of a change yet, so the bucket is looked up on the node that made it.
     const node = change === null ? undefined : await configure(connection, bucket.name, change)
-    // The restore may end before its summary, and the next run would find nothing to change.
+    // Warn now, because the restore may end before its summary, and the next run would find no change to report.
     if (change !== null && !target.isNew) warn(warningOfChanges(target))
     targets.push({ ...target, bucket: await lookUpTarget(connection, bucket.name, node), change: null })
   }

@@ -19,7 +19,7 @@ export async function openBase(file: string, { base }: RestoreOptions, env: Envi
   return openBackup(base, env)
 }
 
-/** Returns a full backup as it is. */
+/** Returns a differential backup merged with its base, or a full backup as it is. */
 export async function withBase(
   backup: BackupFile,
   file: string,
@@ -57,7 +57,10 @@ export async function withBase(
   }
 }
 
-/** A wrong checksum explains a damaged header best, and must not be blamed on the base. */
+/**
+ * Returns the base that a differential backup names, or null for a full backup. Unless the header is that of a full
+ * backup, the checksum is checked first, so that damage to this file is reported as such and not blamed on the base.
+ */
 async function neededBase(backup: BackupFile): Promise<BaseReference | null> {
   const header = await backup.header().catch((error: unknown) => {
     if (error instanceof BrokenInput) return error
@@ -69,7 +72,10 @@ async function neededBase(backup: BackupFile): Promise<BaseReference | null> {
   return header.base ?? null
 }
 
-/** The order of an original file was checked when the differential backup was taken. */
+/**
+ * Returns the base's checksum. An original file is verified against it; the order of its keys was checked when the
+ * differential backup was taken. For any other file, the order is checked now, and its last line gives the checksum.
+ */
 async function checksumOf(base: Base, env: Environment): Promise<string> {
   const progress = await env.startProgress()
   const onProgress = (fraction: number): void => progress.update(fraction, 'checking the base')
