@@ -9,7 +9,7 @@ import { invariant } from '../../errors.ts'
 import { Admission } from '../service/admission.ts'
 import { assembleHttpApp } from './app.ts'
 import type { HttpAppOptions } from './app-parts.ts'
-import { BATCH_BYTES_MAX } from './batch/limits.ts'
+import { BATCH_BYTES_MAX, transactionBytesMax } from './batch/limits.ts'
 import { ConnectionLimit } from './connections/connection-limit.ts'
 import { Connection, connectionOf, type Serve } from './connections/connection.ts'
 import { closeAfter, Connections } from './connections/connections.ts'
@@ -23,6 +23,7 @@ import { Refusal } from './errors/problems.ts'
 import { BATCH_ROUTE } from './routes/batch.ts'
 import { CHANGES_PATH } from './routes/changes.ts'
 import { SNAPSHOTS_PATH } from './routes/snapshots.ts'
+import { TRANSACTIONS_PATH } from './routes/transactions.ts'
 import { terminateTls, type TlsOptions } from './connections/tls-termination.ts'
 import { quoted } from './errors/wording.ts'
 
@@ -112,10 +113,8 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     // A client whose body would be refused is not asked to send it. Node then closes the connection after the response.
     const length = Number(request.headers['content-length'] ?? 0)
     const target = normalTarget(request.url ?? '/')
-    const isBatch = target.split('?', 1)[0] === BATCH_ROUTE
-    const exceedsBudget = !bodies.fits(length) && (isBatch || isKeyTarget(target))
-    const bytesMax = isBatch ? BATCH_BYTES_MAX : (ownBodyLimitOf(target) ?? limits.valueBytesMax)
-    if (length > bytesMax || exceedsBudget || refusalOf(request) !== null) closeAfter(response)
+    const { bytesMax, usesBudget } = bodyLimitsOf(target, limits.valueBytesMax)
+    if (length > bytesMax || (usesBudget && !bodies.fits(length)) || refusalOf(request) !== null) closeAfter(response)
     else request.awaitsContinue = true
     route(request, response)
   }
@@ -179,8 +178,11 @@ function rateLimitedWarning(logger: FastifyBaseLogger | null, message: string): 
   }
 }
 
-/** The limit of a JSON body that does not depend on the size of values. */
-function ownBodyLimitOf(target: string): number | null {
-  if (target.startsWith(CHANGES_PATH)) return CHANGES_BODY_BYTES_MAX
-  return target.startsWith(SNAPSHOTS_PATH) ? SNAPSHOT_BODY_BYTES_MAX : null
+/** The largest body that the target's route accepts, and whether the body counts against the budget of all bodies. */
+function bodyLimitsOf(target: string, valueBytesMax: number): { bytesMax: number; usesBudget: boolean } {
+  if (target.split('?', 1)[0] === BATCH_ROUTE) return { bytesMax: BATCH_BYTES_MAX, usesBudget: true }
+  if (target.startsWith(TRANSACTIONS_PATH)) return { bytesMax: transactionBytesMax(valueBytesMax), usesBudget: true }
+  if (target.startsWith(CHANGES_PATH)) return { bytesMax: CHANGES_BODY_BYTES_MAX, usesBudget: false }
+  if (target.startsWith(SNAPSHOTS_PATH)) return { bytesMax: SNAPSHOT_BODY_BYTES_MAX, usesBudget: false }
+  return { bytesMax: valueBytesMax, usesBudget: isKeyTarget(target) }
 }

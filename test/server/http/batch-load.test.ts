@@ -51,8 +51,8 @@ async function batch(ops: readonly object[]): Promise<{ status: number; code?: s
 
 const metrics = async (): Promise<string> => (await fetch(`${server.address}/metrics`)).text()
 
-const head = (length: number, more = ''): string =>
-  `POST /v1/batch HTTP/1.1\r\nHost: x\r\nContent-Length: ${length}\r\n${more}\r\n`
+const head = (length: number, more = '', path = '/v1/batch'): string =>
+  `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Length: ${length}\r\n${more}\r\n`
 
 /** Sends a batch and never reads its response. */
 function abandon(ops: readonly object[]): Socket {
@@ -139,10 +139,10 @@ test('a draining node finishes a batch that has arrived, and refuses a later one
   expect(await finished).toBe(true)
 })
 
-test('a body counts against the budget, and Expect: 100-continue knows the limit of a batch', async () => {
+test.each(['/v1/batch', '/v1/transactions/b'])('Expect: 100-continue knows the limits of %s', async (path) => {
   await start({ bodyBytesMax: 4 * MIB })
   const statusFor = async (length: number): Promise<number> =>
-    statusOf(await exchange(server.port, head(length, 'Expect: 100-continue\r\n'), isWhole))
+    statusOf(await exchange(server.port, head(length, 'Expect: 100-continue\r\n', path), isWhole))
   expect([await statusFor(9 * MIB), await statusFor(5 * MIB), await statusFor(2 * MIB)]).toEqual([413, 429, 100])
 })
 
