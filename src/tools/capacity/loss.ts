@@ -22,7 +22,7 @@ export interface Span {
 export interface NodeLoss {
   /**
    * Time until the other nodes run out of space for hints, after which anti-entropy delivers the rest. Null if they
-   * have space for all of the node's data.
+   * have space for all of the node's data, or if there are no writes.
    */
   readonly hintSeconds: number | null
   /** Time to restart from the node's own disk; null for a memory-only bucket. */
@@ -81,10 +81,12 @@ export function lossOfOne({ fleet, demand, limits, cache, diskValues }: Capacity
     ? DISK_HINT_SHARE_MAX * processBudget(query.machine)
     : HINT_SHARE_MAX * (cache?.budgetBytes ?? Infinity)
   const hintSpace = (fleet.nodes - 1) * Math.min(HINT_BYTES_MAX, hintBudget)
+  const hintBytesPerSecond = demand.writesPerSecond * share * hintBytes
+  const hintsRunOut = hintBytesPerSecond > 0 && held * hintBytes > hintSpace
   const one = { ...query, safety: { ...safety, loseNodes: 1, loseZones: 0 }, awaySeconds: 1 }
   const waitingPerSecond = share * waitingItems(fleet, inMemory, one) * memory
   return {
-    hintSeconds: held * hintBytes <= hintSpace ? null : hintSpace / (demand.writesPerSecond * share * hintBytes),
+    hintSeconds: hintsRunOut ? hintSpace / hintBytesPerSecond : null,
     restartSeconds: isDurable
       ? held * costFor(costModel.restart, residentBytesOf(demand, diskValues?.share ?? 0))
       : null,

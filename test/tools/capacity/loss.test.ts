@@ -13,6 +13,11 @@ function lossWith(costModel: Partial<CostModel>, writesPerSecond = 0, more: Part
   return lossOfOne(answer.plan, query)
 }
 
+it('hints run out only if there are writes', () => {
+  expect(lossWith({}, 1000).hintSeconds).toBeGreaterThan(0)
+  expect(lossWith({}, 0).hintSeconds).toBeNull()
+})
+
 describe('a node that returns with an empty disk', () => {
   it('rebuilds as fast as the network allows if records cost little', () => {
     // 9 GB at half of 125 MB/s take 144 s.
