@@ -21,7 +21,7 @@ export interface CostModel {
   readonly memory: Cost
   /** Peak size of the data directory as a multiple of the stored keys and values. */
   readonly diskFactor: number
-  /** Write amplification: the bytes written to disk for each byte of key and value that is stored. */
+  /** Write amplification: the bytes that a replica writes to disk for each byte of key and value in a write. */
   readonly diskWriteFactor: number
   /** CPU seconds summed over all nodes, for a durable write and for a read. */
   readonly writeCpu: RequestCost

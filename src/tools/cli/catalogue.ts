@@ -121,7 +121,7 @@ const READING = [
   'version',
 ]
 
-/** Whether the parsed command, or subcommand, may change a cluster or a file. By default a command is assumed to. */
+/** Whether the parsed command, or subcommand, may change a cluster or a file. True for a command not named here. */
 export function changesSomething(name: string, parsed: Command): boolean {
   const has = (...options: string[]): boolean => options.some((option) => parsed.getOptionValue(option) !== undefined)
   switch (name) {

@@ -37,8 +37,8 @@ export async function run(argv: readonly string[], streams: ProcessIo = processI
   )
   // A stream emits its error after the write has returned.
   await nextTurn()
-  // A command fails if it could not write to stderr. `start` is exempt: a node counts the lines that it cannot log, and
-  // its exit status says only how it has stopped.
+  // A command fails if it could not write to stderr, unless the reader had closed the pipe. `start` is exempt: a node
+  // counts the lines that it cannot log, and its exit status says only how it has stopped.
   return status === EXIT.done && hasLostMessages && commandOf(argv) !== 'start' ? EXIT.failed : status
 }
 

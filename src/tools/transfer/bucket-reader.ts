@@ -37,7 +37,8 @@ interface ListedPage {
 export const PAGE_KEYS_MAX = 1000
 
 /**
- * Estimates the fraction of a listing that precedes `key`. Keys are listed by their hashes, which are spread evenly.
+ * Estimates the fraction of a listing that precedes `key`. Keys are listed in the order of their hashes, which are
+ * spread evenly.
  */
 export function fractionAt(bucket: string, key: string): number {
   return keyHash(bucket, key).hi / 2 ** 32

@@ -32,7 +32,7 @@ interface Request extends HttpRequest {
   readonly json?: unknown
 }
 
-/** The bounds of a request's timeout, which covers the wait for a node that is up and for its answer. */
+/** The bounds of a request's timeout. It limits the wait for a node that is up, and then the wait for its answer. */
 const TIMEOUT_MS_MIN = 10_000
 const TIMEOUT_MS_MAX = 30_000
 /** The pause after the client has given up on all addresses, which it does at once if no certificate is valid. */

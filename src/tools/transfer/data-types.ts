@@ -105,8 +105,8 @@ export function changesOf(type: DataType, wanted: Value, stored: Value | undefin
 }
 
 /**
- * Splits a difference into increments that fit in 64 bits. A difference that is too large for two real counters stays
- * whole.
+ * Splits a difference into increments that fit in 64 bits. It stays whole if it is more than any two counters can
+ * differ by.
  */
 function amountsOf(by: bigint): bigint[] {
   return isInt64(by) || !isInt64(by / BigInt(2 * GROWTH_MAX)) ? [by] : [by / 2n, by - by / 2n].flatMap(amountsOf)

@@ -171,7 +171,8 @@ export class Import {
       isBulk: true,
       w,
       ttl,
-      // Reads fall back to R=1, because a sloppy write succeeds with fewer primary replicas than a quorum read needs.
+      // Without `--overwrite`, reads fall back to R=1, because a sloppy write succeeds with fewer primary replicas than
+      // a quorum read needs.
       readLevels: overwrite === true ? this.#bucket.readLevels : [...this.#bucket.readLevels, 1],
       onConversion: this.#env.warn,
       onOutcome: (outcome, key, label) => {

@@ -29,7 +29,7 @@ import type { MirrorState, StateStore } from './mirror-state.ts'
 import { generationOf, type MirrorTarget } from './mirror-target.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
 
-/** One of the mirror's two clusters: the source or the target. */
+/** The mirror's access to its source or its target. With `--into`, both may be in the same cluster. */
 export interface Side {
   readonly connection: Connection
   /** Makes an error of `work` say which cluster it concerns. */
@@ -75,8 +75,8 @@ const SETTLE_MS = 10_000
 const DOUBTS_MAX = 20_000
 
 /**
- * Throws if the source has reported a loss. A loss may have removed keys or rolled them back, and the mirror would do
- * the same to the target.
+ * Throws if the source has reported a loss that affects `bucket`, or any damage if no bucket is given. A loss may have
+ * removed keys or rolled them back, and the mirror would do the same to the target.
  */
 export function refuseSourceWithLoss({ connection }: Side, bucket?: Bucket): void {
   if (bucket ? connection.losses.affect(bucket.settings) : connection.losses.hasDamage)
@@ -113,7 +113,7 @@ export class MirrorLoop {
   #earlierCursor: string | null
   #syncedAtMs: number
   /**
-   * The time at which the running long poll ends, or 0. The source answers a poll as soon as it has a change, so
+   * The time at which the running long poll times out, or 0. The source answers a poll as soon as it has a change, so
    * silence until this time means that the target is up to date.
    */
   #idleUntilMs = 0
@@ -223,8 +223,8 @@ export class MirrorLoop {
   /**
    * Throws if the source has a loss, or was cleared under `--into`. Call it between reading the source and writing the
    * target: a loss is recorded only just before its partitions can be read again, and a cleared source reads as if its
-   * keys were deleted. A page of the feed (`isPage`) needs no check for a clear, because the feed then refuses the
-   * cursor.
+   * keys were deleted. `isPage` skips the check for a clear, because the feed refuses a cursor after one. The first
+   * page has no cursor, so `#copyPage` checks that one itself.
    */
   async #confirmSource({ isPage = false } = {}): Promise<JsonObject> {
     const { from } = this.parts

@@ -51,8 +51,8 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
 }
 
 /**
- * Returns the state to continue from. Throws if the target was mirrored from a different cluster, because it may be the
- * last copy of that cluster's data, unless the target is empty or `--new-source` confirms the change.
+ * Returns the state to continue from. A target that was mirrored from a different cluster may be the last copy of that
+ * cluster's data, so this throws unless the target is empty or `--new-source` confirms the change.
  */
 async function startingState({ from, to, source, store, options, warn }: MirrorParts): Promise<MirrorState> {
   const sourceId = from.connection.clusterId

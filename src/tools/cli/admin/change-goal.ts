@@ -105,8 +105,8 @@ export class GoalTracker {
 }
 
 /**
- * The replacement nodes that must be started before the goal can be reached. A command's goal does not wait for the
- * pending replacement of another member, because that blocks no change.
+ * The replacement nodes that must be started before the goal can be reached. Only `rest` waits for all of them: the
+ * pending replacement of one member blocks no change of another.
  */
 export function awaitedNodes(transfers: JsonObject, goal: Goal): string[] {
   if (goal.type === 'replace') return replacementsOf(transfers, goal.member).filter((name) => name === goal.replacement)

@@ -59,8 +59,8 @@ export function locateMembers(
 }
 
 /**
- * Warns if a named member's node runs further processes. A node has the same name as its first member, so the user may
- * have meant all of its processes.
+ * Warns if `named` has the first member of a node but not all its other processes. A node has the same name as its
+ * first member, so the user may have meant all of them.
  */
 export function warnOfSiblings(io: CommandIo, cluster: JsonObject, named: readonly string[]): void {
   const firsts = named.filter((name) => name === nodeNameOf(name))

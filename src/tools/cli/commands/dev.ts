@@ -147,8 +147,8 @@ interface DevPlan extends ChildNodePlan {
 }
 
 /**
- * The Sentinel ports that are free. With `--processes` there are none, because a node's further processes need the
- * ports up to the next node's.
+ * The Sentinel ports that are free. There are none if each node runs several processes, because those need all ports up
+ * to the next node's.
  */
 async function sentinelPorts(ports: number[], startOptions: readonly string[], io: CommandIo): Promise<number[]> {
   if (Number(settingOf(startOptions, '--processes', io.env['QUORATE_PROCESSES']) ?? 1) !== 1) return []
@@ -206,8 +206,8 @@ async function runCluster(
   io: CommandIo,
   flags: DevFlags,
 ): Promise<void> {
-  // Members beyond the requested or default number are not checked, because the user may have added one with `quorate
-  // start`, and it may still be running.
+  // The ports of members beyond the requested or default number are not checked. The user may have added such a member
+  // with `quorate start`, and it may still be running.
   const ports = nodePlans
     .slice(0, flags.nodes ?? NODES_DEFAULT)
     .flatMap((plan) => [plan.port, plan.port + 1, plan.port + 2])

@@ -1,9 +1,9 @@
 // Yields the pages of a bucket in order, while it fetches several ranges of partitions at once. One cursor would keep
 // only the replicas of one partition busy.
 //
-// Invariants: the cursor of each page leads to the page after it, so a run can resume from any page. At most `RANGES` ×
-// (`PAGES_PER_RANGE` + 1) pages are held in memory. A range with more pages than its share pauses until all earlier
-// ranges have been yielded.
+// Invariants: the cursor of each page leads to the page after it, so a run can resume from any page.
+// At most `RANGES` × (`PAGES_PER_RANGE` + 1) pages are held in memory. A range with more pages than its share pauses
+// until all earlier ranges have been yielded.
 
 import { PAGE_OF_LINES_KEYS_MAX } from '../../../support/export-record.ts'
 import { PAGE_KEYS_MAX } from '../bucket-reader.ts'

@@ -17,8 +17,8 @@ import { OBSTACLE_MS_MAX, SnapshotLost } from './snapshot.ts'
 /** The most snapshots that one run takes for a file. */
 const TRIES_MAX = 3
 /**
- * The pause after a snapshot was refused. It is longer than between reads, because each request can hold up writes
- * briefly.
+ * The pause after a snapshot was refused. It is longer than the pause before a read is retried, because each request
+ * for a snapshot can hold up writes briefly.
  */
 const OBSTACLE_PAUSE_MS = 500
 
@@ -38,7 +38,7 @@ export async function writeBuckets(run: Run): Promise<Position> {
   const resumed = await resume(run)
   let position = resumed ?? (await begin(run, policy))
   for (let tries = resumed === null ? 1 : 0; ; tries++) {
-    // Record a loss in the position now, because the operator may accept it before a later run resumes this one.
+    // Record a loss of keys now, because the operator may accept it before a later run resumes this one.
     await noteLosses(run, position)
     const cause = await copyUntilLost(run, position)
     if (cause === null) return position

@@ -5,8 +5,8 @@ export type WriteLines = (lines: Buffer) => Promise<void>
 /** Takes the records of one bucket, in the order of its listing. It may change the position. */
 export interface RecordSink {
   /**
-   * Takes whole lines, and the keys among them that could not be read. The sink must learn of an unreadable key, and
-   * the position must record a gap (`isPartial`), no later than the first line that follows it.
+   * Takes whole lines, and the listed keys that have no line because they could not be read. The sink must learn of
+   * such a key, and the position must record a gap (`isPartial`), no later than the first line that follows it.
    */
   add(lines: Buffer, lost: readonly (readonly [key: string, reason: string])[]): Promise<void>
   /** Must precede the checkpoint of each page. */

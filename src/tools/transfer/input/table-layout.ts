@@ -143,8 +143,8 @@ function mostCommon(values: readonly number[]): readonly [number, number] {
 function bestOf(readings: readonly Reading[], { likelyDelimiter, columns }: TableOptions): Reading {
   const score = ({ keyed, width, regular, rows }: Reading): number => {
     const isNamed = columns === undefined ? (keyed?.cells.length ?? 0) > 1 : columns.length === width
-    // A delimiter that splits only the first row scores just above one that splits nothing. A split header is good
-    // evidence, because names, unlike data, have no decimal commas.
+    // `regular` includes the header, which decides against a comma that splits only decimal numbers: names have no
+    // decimal commas. A delimiter that splits the first row but not the typical one scores just above zero.
     const splits = width > 1 ? regular : (rows[0]?.cells.length ?? 0) > 1 ? 0.5 : 0
     return (isNamed ? 1e6 : 0) + splits
   }

@@ -14,7 +14,8 @@ const SEP_LINE = /^"?sep=([^\r\n])"?[,;\t]*(?:\r\n?|\n)/i
 const TOTAL = /^\s*(?:(?:grand |sub)?totals?|sum|summe|gesamt)\s*:?\s*$/i
 
 /**
- * Returns the start of the input without consuming it: all of a short input, or else its whole lines within the limit.
+ * Returns the start of the input without consuming it. A long input is cut after the last line break within
+ * `SAMPLE_BYTES`, or at that size if there is none.
  */
 export async function sampleOf(window: ByteWindow): Promise<Buffer> {
   if (!(await window.fillTo(SAMPLE_BYTES))) return window.bytes

@@ -28,8 +28,8 @@ export function addressOf(text: string, credentials: RedisCredentials): RedisAdd
     throw new UsageError(
       'the URL must have the form redis://[[user]:password@]host[:port][/database], or rediss://… for TLS; in a password, write %, /, ? and # as %25, %2F, %3F and %23',
     )
-  // As in redis-cli, a single word before the "@" is the password. If a password is given separately, it is the user
-  // name.
+  // As in redis-cli, a single word before the "@" is the password. If a password is given separately, that word is the
+  // user name.
   const words = [url.username, url.password].filter((word) => word !== '').map(percentDecoded)
   if (url.password === '' && password) words.push(Buffer.from(password))
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
