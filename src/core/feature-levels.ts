@@ -91,7 +91,7 @@ export const LEVEL_OF = {
   pace: 4,
   /** Members take part in a rollover that keeps the generation. */
   sameGenerationRollovers: 4,
-  /** The request for a member's bucket table that it refuses while it has an open promise for a rollover. */
+  /** `SETTLED_TABLE_QUERY`, to which a member replies with its bucket table only if it has no open rollover promise. */
   settledTables: 4,
 
   // Release 0.6.0.

@@ -24,8 +24,8 @@ export interface TokenTombstone extends IdempotencyToken {
 }
 
 /**
- * The fingerprint of every fenced write. A client never uses the id of a fence for two bodies, so no hash of the body
- * is needed.
+ * The fingerprint of every token that comes from a fence. A client never uses the id of a fence for two bodies, so no
+ * hash of the body is needed.
  */
 const FENCED_FINGERPRINT = 'ffffffff'
 

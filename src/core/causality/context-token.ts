@@ -27,8 +27,8 @@ export interface CausalContext {
   /** The generation of the bucket that the context comes from; absent for generation 0. */
   readonly generation?: number
   /**
-   * Whether a delete with this context keeps the named element or field. This function is not part of the sealed token;
-   * see `support/narrowed-context.ts`.
+   * Whether a DELETE or a `remove` with this context keeps the named element or field. This function is not part of the
+   * sealed token; see `support/narrowed-context.ts`.
    */
   readonly spares?: (name: string) => boolean
 }

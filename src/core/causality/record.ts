@@ -14,6 +14,7 @@
 //   seen = (K, clipped to the span) ∪ past ∪ dots(S)
 //
 // Clipping keeps the context small. It leaves out the actors that are not in the span, and all counters above the span.
+// The retired actors stay covered.
 //
 // For example, let K be a:1-9, and let this key have been written at a:3 and overwritten at a:7. The record holds the
 // version a:7. Its span is a:7 too, so it is stripped, and its context is a:1-7. The context includes dots of other

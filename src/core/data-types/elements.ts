@@ -23,9 +23,9 @@ import {
 
 /** An element's weight is the length of its name and JSON, plus this much for each entry. */
 const ENTRY_WEIGHT = 48
-/** The greatest weight of a chunk. A heavier run of elements is split. About 64 short elements have this weight. */
+/** A run of elements that weighs more than this is split. About 64 short elements have this weight. */
 const CHUNK_WEIGHT_MAX = 4096
-/** The least weight of a chunk. A lighter run of elements is joined with a neighboring chunk. */
+/** A run of elements that weighs less than this is joined with a neighboring chunk. */
 const CHUNK_WEIGHT_MIN = CHUNK_WEIGHT_MAX / 4
 
 const NO_ENTRIES: readonly Entry[] = []

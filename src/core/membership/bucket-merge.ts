@@ -2,8 +2,8 @@
 //
 // If the later entry simply won, changes to different settings on the two sides of a network partition would undo each
 // other. So two entries that descend from the same revision merge by setting, and the later change of each one wins.
-// The result is valid, because a changeable setting can contradict only a fixed one, and the fixed settings are equal
-// in both entries.
+// The result is valid, because a free (changeable) setting can contradict only a fixed one, and the fixed settings are
+// equal in both entries.
 //
 // In every other case one entry wins as a whole, as it does on nodes below feature level 3: the one with the higher
 // generation, then the higher revision, then the later reservation, and then the greater encoding.

@@ -43,8 +43,8 @@ function partitionsOf(ring: Ring, n: number): Primaries[] {
 }
 
 /**
- * Returns each of `members` that may hold a write which no other node has: it is a primary replica of a partition in
- * which `members` alone can meet W.
+ * Returns each of `members` that may hold a write which no node outside `members` has: it is a primary replica of a
+ * partition in which `members` alone can meet W.
  */
 export function holdersOfOnlyCopies(
   ring: Ring,

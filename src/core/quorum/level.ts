@@ -23,8 +23,8 @@ export function effectiveQuorum(level: Level, n: number): number {
 }
 
 /**
- * Returns a level that needs no more replicas than `a` or `b`, at every effective N up to `n`. Returns `a` if both
- * qualify.
+ * Returns a level that needs no more replicas than `a` and no more than `b`, at every effective N up to `n`. Returns
+ * `a` if both qualify.
  */
 export function lowerLevel(a: Level, b: Level, n: number): Level {
   const sizes = Array.from({ length: n }, (_, i) => i + 1)

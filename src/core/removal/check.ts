@@ -85,8 +85,8 @@ export function checkRemovals(facts: CheckFacts): CheckResult {
  * The first check of a removal. It returns the removed members that may hold the only copies of a write. It also
  * returns those that are up and are removed only as part of a replacement, since they can hand over their data.
  *
- * An operator who forces a removal accepts the loss of the writes that only this member and the members already being
- * removed hold. That consent does not extend to a pending replacement that the removal merely triggers.
+ * An operator who forces a member's removal accepts the loss of the writes that only that member and those already
+ * being removed hold. That consent does not extend to a pending replacement that the removal merely sets off.
  */
 function membersToSyncWith(facts: CheckFacts): readonly string[] {
   const { table, ring, buckets, reaches } = facts

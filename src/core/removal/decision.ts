@@ -36,7 +36,8 @@ export interface GuardFacts {
  * - If `stays` is null, `partitions` is the number of partitions that would lose too many primaries, counting the other
  *   members in `away`.
  * - `pending` lists the members whose waiting removal the change would set off, if that is the cause.
- * - `returned` lists the members with a waiting removal that are up, which is a cause by itself.
+ * - `returned` lists the members that are up although the change would set off their removal. Any such member is a
+ *   cause by itself.
  */
 export interface QuorumAtRisk {
   readonly type: 'quorum-at-risk'
@@ -88,8 +89,8 @@ export async function judge(facts: GuardFacts, request: readonly Change[], pause
   const changes = request.map((change) => (isReplacementOfAny(change, up) ? asLeave(change) : change))
   const requested = changes.filter((change) => change.type === 'remove')
   const named = requested.filter(({ replacement }) => replacement === undefined).map(({ name }) => name)
-  // The feature levels of dead members are ignored, because they cannot be upgraded. If a dead member could keep a
-  // waiting removal from being withdrawn, no dead member could be removed.
+  // A request for a plain removal ignores the feature levels of dead members, because they cannot be upgraded. If a
+  // dead member could keep a waiting removal from being withdrawn, no dead member could be removed.
   const ignored =
     named.length === 0 ? [] : facts.table.names.filter((name) => named.includes(name) || !up.includes(name))
   const table = withReturns(facts.table, by, up, ignored)
@@ -184,8 +185,8 @@ function isReplacementOfAny(change: Change, members: readonly string[]): change 
 }
 
 /**
- * Whether the safety check applies, because some removal is unforced. If the request itself removes members, only its
- * own force counts, because its plan includes the pending removals.
+ * Whether a quorum at risk is a reason to refuse the change, which it is if some removal is unforced. If the request
+ * itself removes members, only its own force counts, because its plan includes the pending removals.
  */
 export function isGuarded(
   requested: readonly MemberRemoval[],

@@ -342,9 +342,9 @@ export class Replica {
   }
 
   /**
-   * Reads a key for the fast path (`coordinator/read/fast-read.ts`). Unlike `localRead`, it never waits for an fsync, and
-   * leaves every unusual case to that method. `expected` describes the copy that the coordinator already has: the dot of
-   * its only version, or else its digest. If this replica has the same, no value needs to be loaded or sent.
+   * Reads a key for the fast path (`coordinator/read/fast-read.ts`). Unlike `localRead`, it never waits for an fsync,
+   * and leaves every unusual case to that method. `expected` describes the copy that the coordinator already has: the
+   * dot of its only version, or else its digest. If this replica has the same, no value needs to be loaded or sent.
    */
   peek(name: KeyName, how: PeekOptions, expected: Dot | string | null): Peeked {
     const entry = how.copies

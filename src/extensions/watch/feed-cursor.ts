@@ -1,5 +1,6 @@
 // The cursor of a change feed, and its encoding. For each partition, the cursor holds a vector clock: the dots of the
-// writes that the consumer has received. A dot means the same on every replica, so any node can continue from a cursor.
+// writes that the consumer has received, or that do not concern its feed. A dot means the same on every replica, so any
+// node can continue from a cursor.
 //
 // The cursor advances in passes. A pass scans the keys of one partition in order, and reports those that have dots
 // which the cursor lacks. It can span several pages, and each page may use a different replica. When the pass ends, the
@@ -18,7 +19,7 @@ import { NAME_BYTES } from './cursor-store.ts'
 
 /** The consumer's position in one partition. */
 export interface Progress {
-  /** The dots of the writes that the consumer has received. Null until the first pass has ended. */
+  /** The dots that the finished passes have covered. Null until the first pass has ended. */
   readonly seen: DotSet | null
   /**
    * The unfinished pass, or null between passes. `after` is the last key that it has examined, and `clock` is the

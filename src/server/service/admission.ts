@@ -205,7 +205,7 @@ export class Admission {
     })
   }
 
-  /** Starts waiting operations and resumes paused connections, within the budget. Returns whether any are left. */
+  /** Starts waiting operations and resumes paused connections, within the budget. True if the next turn has work. */
   #startWaiting(): boolean {
     const now = this.#now()
     const isOverloaded = this.#turnQueue.isOverloaded(now) && !this.#isModest

@@ -199,8 +199,8 @@ class Operation implements Work, Call {
   }
 
   /**
-   * Names the operation's flow in admission control by its replicas and quorum. The name includes no bucket or key, so a
-   * client cannot get more reserves by using more of those.
+   * Names the operation's flow in admission control by its replicas and quorum. The name includes no bucket or key, so
+   * a client cannot get more reserves by using more of those.
    */
   flow(): string {
     const { node } = this.#intake

@@ -27,7 +27,9 @@ export interface BatchPace {
   readonly batchMsMax: number
 }
 
-/** Splits pages into batches. The deletes of a batch share one timeout, so batches grow only while they finish quickly. */
+/**
+ * Splits pages into batches. The deletes of a batch share one timeout, so batches grow only while they finish quickly.
+ */
 export class DeleteBatches {
   readonly #node: { readonly largestValueBytes: number }
   readonly #monotonic: () => number

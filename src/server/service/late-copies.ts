@@ -15,8 +15,8 @@ interface Write {
 }
 
 /**
- * Returns a request that looks up the earlier result of `write`, and gets `retry-too-old` if there is none. Returns null
- * if `write` cannot be a late copy.
+ * Returns a request that looks up the earlier result of `write`, and gets `retry-too-old` if there is none. Returns
+ * null if `write` cannot be a late copy.
  */
 export function lookupOf<W extends Write>(write: W, node: Pick<NodeApi, 'nowMs' | 'getBucket'>): W | null {
   const { bucket, idempotencyKey, ops } = write
@@ -27,7 +27,9 @@ export function lookupOf<W extends Write>(write: W, node: Pick<NodeApi, 'nowMs' 
   return { ...valid, expectConflict: 'atomic', retryAgeMs: RESULT_WINDOW_MS, hedgeGeneration: undefined }
 }
 
-/** Replaces an expiry that has passed by a TTL of 1 ms. It stays the same write: an idempotency key ignores the expiry. */
+/**
+ * Replaces an expiry that has passed by a TTL of 1 ms. It stays the same write: an idempotency key ignores the expiry.
+ */
 export function withValidExpiry<W extends object>(write: W, nowMs: number): W {
   return hasExpired(write, nowMs) ? { ...write, expiresAtMs: undefined, ttlMs: 1 } : write
 }

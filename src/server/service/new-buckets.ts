@@ -51,8 +51,8 @@ export class NewBuckets {
 
   /**
    * Applies the policy to an authorized operation on an unconfigured bucket. Returns null if the operation may start at
-   * once, because it is a read or an empty `siblings` bucket refuses it anyway. Otherwise returns a promise, which gives
-   * the operation's rejection, or null when the operation should pass admission control again.
+   * once, because it is a read or an empty `siblings` bucket refuses it anyway. Otherwise returns a promise, which
+   * gives the operation's rejection, or null when the operation should pass admission control again.
    */
   prepare(method: Method, write: Write): Promise<Rejected | null> | null {
     const { bucket, expectConflict: expected } = write

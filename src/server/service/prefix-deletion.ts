@@ -63,7 +63,10 @@ export type PrefixResult =
     }
   | PrefixFailure
 
-/** The size of the first batch, as in `POST /v1/batch`. Smaller batches take more CPU time for each key. */
+/**
+ * The size of the first batch, which is the most that `POST /v1/batch` runs at once. Smaller batches take more CPU time
+ * for each key.
+ */
 const BATCH_KEYS_FIRST = 128
 
 /**
@@ -233,7 +236,10 @@ class PageDeletion {
     return this.#endsAt - this.#deps.monotonic()
   }
 
-  /** The timeout of a listing or a batch. It is at least a quarter of the request's, so that every page makes progress. */
+  /**
+   * The timeout of a listing or a batch. It is at least a quarter of the request's, because the listing may have used
+   * up the time and the page must still make progress.
+   */
   get #stepMs(): number {
     return Math.min(this.#timeoutMs, Math.ceil(Math.max(this.#leftMs, this.#timeoutMs / 4)))
   }

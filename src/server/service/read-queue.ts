@@ -32,7 +32,9 @@ export class ReadQueue {
   readonly #line = new WaitQueue<Paused>()
   readonly #overdue = new WaitQueue<Paused>()
   readonly #resumed: QueuedReader[] = []
-  /** How many more operations this turn may read. If a connection overdraws it, the debt carries over to later turns. */
+  /**
+   * How many more operations this turn may read. If a connection overdraws it, the debt carries over to later turns.
+   */
   #allowance = 1
   #refusalAllowance = 0
 

@@ -90,8 +90,9 @@ export interface KeyRequest extends BucketRequest {
   /** The protocol has no contexts, so none is sealed: the outcome's token is empty. */
   readonly ignoresContext?: boolean | undefined
   /**
-   * Makes a `get` or `put` a request on several keys (`Call.items`). The request's other fields apply to every item, so it
-   * must have no context token, precondition, idempotency key, lease token or content encoding.
+   * Makes a `get` or `put` a request on several keys (`Call.items`). The request's own key and value are those of any
+   * one item. Its other fields apply to every item, so it must have no context token, precondition, idempotency key,
+   * lease token or content encoding.
    */
   readonly items?: readonly Item[] | undefined
   /** For a read: how many identical client reads it represents, so that all count towards the key's request rate. */
@@ -170,7 +171,10 @@ export interface ExecuteRequest extends KeyRequest, Pick<DeleteRequest, 'idempot
 
 type OperationFields<Request> = Omit<Request, keyof BucketRequest>
 
-/** One operation, in the form of the single request of that name. Only its key, its operand, its expiry and its precondition have an effect. */
+/**
+ * One operation, in the form of the single request of that name. Only its key, its operand, its expiry and its
+ * precondition have an effect.
+ */
 export type TransactionOperation =
   | ({ readonly op: 'get' | 'check' | 'delete' } & OperationFields<DeleteRequest>)
   | ({ readonly op: 'put' } & OperationFields<PutRequest>)

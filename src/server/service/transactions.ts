@@ -36,7 +36,9 @@ export type SingleRequest = TransactionOperation & BucketRequest
 
 const NO_KEYS = rejected('bad-option', 'a transaction needs at least one operation')
 
-/** Validates a transaction and builds its options. The caller adds those that every request has, such as the timeout. */
+/**
+ * Validates a transaction and builds its options. The caller adds those that every request has, such as the timeout.
+ */
 export function transactOptions(
   request: TransactRequest,
   deps: Deps,

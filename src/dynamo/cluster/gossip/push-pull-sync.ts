@@ -1,6 +1,7 @@
 // Push/pull sync: this node sends a peer its copy of the member table or the bucket table, gets the peer's copy in
-// reply, and both merge what they received. The tables themselves define the merge. A node that has no member table yet
-// sends its formation view instead, which is the set of initial members that it knows.
+// reply, and both merge what they received. The tables themselves define the merge. Of the bucket table, usually only
+// the changed entries are sent (`buckets/bucket-peers.ts`). A node that has no member table yet sends its formation
+// view instead, which is the set of initial members that it knows.
 //
 // A sync runs when a heartbeat shows that the copies differ, when a peer refuses a request because they differ, and
 // during cluster formation.

@@ -1,7 +1,7 @@
 // Collects the requests of one kind that go to a member in one turn of the event loop, and sends them as one batch. A
 // batch costs one frame, checksum, timeout and wait for the member's fsync, whatever its size. Links send nothing
-// before the end of the turn anyway, so collecting adds no delay. The four kinds are at the end of this file: reads, the
-// votes of atomic buckets, clients' writes, and the other requests of atomic buckets.
+// before the end of the turn anyway, so collecting adds no delay. The four kinds are at the end of this file: reads,
+// the votes of atomic buckets, clients' writes, and the other requests of atomic buckets.
 //
 // Invariant: every request gets exactly one answer, and it could have got the same answer without batching. In any
 // unusual case (a refusal, a stale member table, a bootstrapping replica), the request is sent again on its own.

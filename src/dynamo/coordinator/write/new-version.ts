@@ -2,8 +2,8 @@
 // and sends the version to a quorum.
 //
 // In a `siblings` bucket that is all. In an `lww` bucket the greatest timestamp wins, so a new write can lose to an
-// earlier one whose coordinator's clock was ahead. The write is then *reissued*: written once more, with a new dot and a
-// timestamp above the winner's (`timestamps.ts`).
+// earlier one whose coordinator's clock was ahead. The write is then *reissued*: written once more, with a new dot and
+// a timestamp above the winner's (`timestamps.ts`).
 
 import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../../core/causality/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
@@ -40,7 +40,7 @@ export interface VersionDraft {
   readonly content: Content | null
   /** The versions that the write supersedes. */
   readonly context: CausalContext
-  /** Identifies the attempts of one write with an idempotency key. Null without such a key. */
+  /** Identifies the attempts of one write. It comes from an idempotency key or a fence (`fence.ts`), or is null. */
   readonly token: AttemptToken | null
   /** When the request arrived. This time orders the write, however long its preliminary read took. */
   readonly arrivedAt: HybridTime
@@ -81,7 +81,8 @@ export function writeNewVersion(
   const context = isLww && read ? withTimestampAtLeast(draft.context, latestKnown(read)) : draft.context
   const isFuture = context !== EMPTY_CONTEXT && isInFuture(deps, latestTimestampIn(context))
   if (!isFuture) return allocateAndWrite(deps, reach, started, draft, context, null)
-  // A clock was ahead, so the context's timestamp is in the future. Replicas accept a later one only if they store it.
+  // A clock was ahead, so the context's timestamp is in the future. A replica accepts a write above a future timestamp
+  // only if it already stores that timestamp, so the version that carries it is replicated first.
   return followFutureContext(deps, reach, plan, context).then((skew) =>
     allocateAndWrite(deps, reach, started, draft, skew.context, skew),
   )
@@ -192,9 +193,9 @@ export function lifetimeOf(
 }
 
 /**
- * Replicates an earlier attempt of an idempotent write to a quorum. In `lww`, the receipt is strict only if that attempt
- * is still the latest version. Otherwise no replica can tell whether a later write has overwritten it, or whether it
- * lost to an earlier write's greater timestamp and was never reissued.
+ * Replicates an earlier attempt of an idempotent write to a quorum. In `lww`, the receipt is strict only if that
+ * attempt is still the latest version. Otherwise no replica can tell whether a later write has overwritten it, or
+ * whether it lost to an earlier write's greater timestamp and was never reissued.
  */
 export async function writeAgain(
   deps: TimestampDeps,
@@ -235,8 +236,8 @@ async function reissueIfSuperseded(
     return { ...again, hadLiveValue: first.hadLiveValue }
   }
   const predecessor = await replicateIfInFuture(deps, reach, plan, known)
-  // If the write was slow or this process paused, a client may have read and overwritten it meanwhile. Reissuing it
-  // would then apply it twice.
+  // If the write was slow or this process paused, the write or its retry may have been read and overwritten meanwhile.
+  // Reissuing the write would then apply it twice.
   const isSlow = deps.clock.monotonic() - sentAt > REISSUE_MS_MAX && !isInFuture(deps, latestKnown(known))
   if (isSlow || deps.pauses.endedSince(sentAt)) return { ...first, isUnproven: true }
   // The second attempt supersedes the first, wherever that was stored.
