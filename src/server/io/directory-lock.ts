@@ -8,8 +8,8 @@
 // its socket alone.
 //
 // Invariant: locks are numbered, a number is taken by link(2) only after the one before was seen dead, and the highest
-// is never removed. Of all processes that find the same dead lock, one takes the next number, and a slower one sees
-// that a higher number exists. A lock's heartbeat begins before the link and ends with the release.
+// is never removed. Of all processes that find the same dead lock, one takes the next number, and the others find that
+// number or a higher one taken. A lock's heartbeat begins before the link and ends with the release.
 
 import { randomBytes } from 'node:crypto'
 import { chmod, link, lstat, readdir, rm } from 'node:fs/promises'

@@ -16,7 +16,8 @@ WILDCARD.addAddress('0.0.0.0', 'ipv4')
 WILDCARD.addAddress('::', 'ipv6')
 
 /**
- * The lowest port that `choosePort` picks. Linux takes the ports of outgoing connections and of port 0 from below it.
+ * The lowest port that `choosePort` picks. By default, Linux assigns only lower ports to outgoing connections and to
+ * listeners on port 0.
  */
 const CHOSEN_PORT_MIN = 61_000
 const CHOSEN_PORTS = 65_536 - CHOSEN_PORT_MIN

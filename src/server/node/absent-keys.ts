@@ -1,6 +1,6 @@
-// Answers `value-lost` for an absent key that damage may have taken (cluster/disks/loss-table.ts). The engines treat such
-// a key as absent, so a miss is turned into the error afterwards. That is too late for a write that depends on the old
-// value, which therefore reads its key first.
+// Answers `value-lost` for an absent key that damage may have taken (cluster/disks/loss-table.ts). The engines treat
+// such a key as absent, so a miss is turned into the error afterwards. That is too late for a write that depends on the
+// old value, which therefore reads its key first.
 //
 // That read need not be atomic with the write. A key that has had a value or a delete since the damage cannot seem lost
 // again, because nothing is purged in a lost partition.
@@ -87,9 +87,9 @@ async function runUnlessLost(
 }
 
 /**
- * Returns the keys on whose old values a write depends. Two kinds of write count as depending on none, because restores,
- * imports and mirrors use them to bring a lost key back: one with `If-None-Match: *`, and one with the context `latest`,
- * which the tools of release 0.6.0 and earlier send after `value-lost`.
+ * Returns the keys on whose old values a write depends. Restores, imports and mirrors bring a lost key back with
+ * `If-None-Match: *`, and up to release 0.6.0 also with the context `latest` (`trustsAbsence`). Both must be accepted,
+ * so such a put needs no key. Outside atomic buckets, neither does such an increment or update.
  */
 function keysNeededBy({ isAtomic }: AbsentKeyDeps, { method, options }: AnyCall): readonly string[] {
   switch (method) {
@@ -124,7 +124,10 @@ function isPlainWrite({ op, precondition }: KeyOperation): boolean {
   return (op === 'put' || op === 'delete') && precondition === undefined
 }
 
-/** Turns a miss into `value-lost` if damage may have taken the key. `at` is the index of the outcome's item in the call. */
+/**
+ * Turns a miss into `value-lost` if damage may have taken the key, and marks a listing's page that may lack keys. `at`
+ * is the index of the outcome's item in the call.
+ */
 export function reportPossibleLoss(deps: AbsentKeyDeps, call: Call, at: number, outcome: Outcome): Outcome {
   if (outcome.type === 'page' && deps.mayLackKeys(call.options.bucket)) return { ...outcome, mayLackKeys: true }
   if (!deps.losses.hasLostPartitions) return outcome

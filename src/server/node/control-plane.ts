@@ -48,7 +48,7 @@ export interface ControlPlane extends ClusterParts {
   readonly setAside: SetAside
   readonly lossGossip: LossGossip
   readonly handovers: HandoverRecord
-  /** Returns the partitions that have several replicas on one host, and logs any warning about them that is new. */
+  /** Counts the partitions that have several replicas on one host, and logs any warning about them that is new. */
   readonly sharedHosts: () => SharedHosts
 }
 
@@ -60,7 +60,7 @@ interface Base {
   readonly table: () => MemberTable | null
   readonly members: () => readonly string[]
   readonly ownLevel: number
-  /** The earlier runs of the data directory, as `--pardon` has left them. */
+  /** The data directory's ended runs that still count after `--pardon` has been applied. */
   readonly endedRuns: StorageLayer['endedRuns']
 }
 

@@ -53,7 +53,7 @@ export interface DispatchDeps extends StartDeps {
 
 type AnyCall = { [M in Method]: Call<M> }[Method]
 
-/** A call's fast path for reads: undefined until the first key needs it, and null if the engine has none for the call. */
+/** A call's fast path for reads: undefined until the first key needs it, and null if the engine has none for it. */
 type LazyFastPath = ReadFastPath | null | undefined
 
 /** The methods that a bucket in the default mode, `siblings`, refuses. */
@@ -174,7 +174,8 @@ function startReads(
   const { engines, hotKeys } = deps
   const { startedAt } = batch
   if (call.options.salvage) return each(call, () => engine.get(call.options))
-  // No answer of an atomic bucket includes a context, so a coalesced read with one would be repeated until the deadline.
+  // No answer of an atomic bucket includes a context, so a coalesced read with one would be repeated until the
+  // deadline.
   const dropsContext = call.options.context && engine === engines.registers
   const options = dropsContext ? { ...call.options, context: EMPTY_CONTEXT } : call.options
   let fastPath: LazyFastPath
@@ -219,7 +220,10 @@ function startCommand(deps: DispatchDeps, call: Call<'execute'>, conflict: Confl
   each(call, () => engines.registers.execute(call, batch))
 }
 
-/** Starts the operation of each item, and answers the call with its outcome. `startOne` returns nothing if it answers. */
+/**
+ * Starts the operation of each item, and answers the call with its outcome. `startOne` returns nothing if the operation
+ * will answer the call itself.
+ */
 function each<M extends Method>(
   call: Call<M>,
   startOne: (item: Item, at: number) => Promise<OutcomeOf<M>> | void,

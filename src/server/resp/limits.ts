@@ -91,7 +91,8 @@ export const LONG_SLICE_MS = 100
 export const REST_SHARE: number = 1 / 8
 /**
  * A reply is *costly*, and is built in a time slice, if it comes from a collection or a program's result of at least
- * `COSTLY_BYTES_MIN`, or if the command asks for more than about `COSTLY_ELEMENTS_MIN` elements.
+ * `COSTLY_BYTES_MIN`. So is the reply to a read of a collection with more than `COSTLY_ELEMENTS_MIN` words, to a
+ * negative count that asks for more members than that, and to a transaction with more commands than that.
  */
 export const COSTLY_BYTES_MIN: number = 2 * KIB
 export const COSTLY_ELEMENTS_MIN = 64
@@ -146,7 +147,8 @@ export interface RespLimits {
   /** What all connections together hold in commands and replies. Beyond it, the one that holds the most is closed. */
   readonly bufferedBytesMax: number
   /**
-   * What the words of all connections' commands may take in the heap. Beyond it, the largest connection is closed too.
+   * What the words of all connections' commands may take in the heap. Beyond it, the connection that holds the most is
+   * closed.
    */
   readonly heapBytesMax: number
   /** How long a connection may make no progress while it has unsent replies, half a command, or no valid token. */

@@ -3,7 +3,7 @@
 //
 // A request waits behind all the operations in progress, on its coordinator and on each replica, and a few batches keep
 // hundreds in progress. So while this node or a peer serves other callers, low-priority batches take turns. In one
-// turn, a batch runs a slice of its keys and then pauses. Otherwise they run at full speed.
+// turn, a batch runs a slice of its keys and then pauses. Without other callers, the batches run at full speed.
 //
 // A slice has at least as many keys as the other callers had operations during the turn before it, so that a heavy load
 // does not starve an import.

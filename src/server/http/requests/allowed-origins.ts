@@ -28,8 +28,8 @@ const NOT_GRANTED: FastifyCorsOptions = { origin: false }
 const embeddedByAllowedPages = new WeakSet<IncomingMessage>()
 
 /**
- * Whether a page of an allowed origin has made the request. The request of a `<script>` or `<link>` element has no
- * `Origin`, and names its page only in `Referer`.
+ * Whether the request's `Referer` names a page of an allowed origin. The request of a `<script>` or `<link>` element
+ * has no `Origin`, and names its page only in that header.
  */
 export function isEmbeddedByAllowedPage(request: IncomingMessage): boolean {
   return embeddedByAllowedPages.has(request)

@@ -193,8 +193,8 @@ export function takeBatchBody(
     request.reserveBody = bodies.openFor(reply.raw)
     done()
   })
-  // The body's schema is only documentation. Each operation is validated by itself, so that an error fails only that
-  // operation.
+  // The body's schema is only documentation. The route validates each operation itself, so that an error can be
+  // attributed to that operation.
   app.setValidatorCompiler<RequestSchema>((route) => (route.httpPart === 'body' ? () => true : compileValidator(route)))
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', (request, _payload, done) => {

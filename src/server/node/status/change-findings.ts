@@ -46,8 +46,8 @@ export function* changeFindings(state: ClusterState): Generator<Finding> {
 }
 
 /**
- * The members that the running change removes. `change.leaving` lists them together with those that leave. They differ
- * in that the change waits for a member that leaves, but not for an unreachable one that it removes.
+ * The unreachable members that the running change removes. `change.leaving` lists them together with the members that
+ * leave, but the change waits only for a member that leaves.
  */
 export function beingRemoved({ change, members }: ClusterState): string[] {
   return (change?.leaving ?? []).filter(

@@ -61,7 +61,7 @@ export function lossReport(
     .map(([name]) => name)
   const visible = names.filter(mayName).sort()
   const hasUnconfigured = mayLackKeys('', bucketDefaults(membership))
-  // A deleted bucket counts as an unaffected one, because a restore of everything would bring it back.
+  // A deleted bucket makes this false. The advice would otherwise be to restore everything, which brings it back.
   const isAll = hasUnconfigured && names.length === buckets.rolledOver.union(new Set(buckets.configured.keys())).size
   const affected: Affected = { visible, hasHidden: visible.length < names.length, hasUnconfigured, isAll }
   const message = `Keys may be lost: ${eventInWords(status)}. ${affectedInWords(affected)}`

@@ -60,9 +60,9 @@ export class FirstQuorum {
 }
 
 /**
- * Fails while this node is rebuilding or resyncing, unless no linked peer is in a better state. That exception keeps
- * the check from taking all nodes out of service, as it would after a power cut. A membership change does not count,
- * since it involves all nodes.
+ * Fails while this node is rebuilding or resyncing, unless every linked peer reports that it is at least as incomplete.
+ * That exception keeps the check from taking all nodes out of service, as it would after a power cut. A rebuilding node
+ * with no linked peer fails. A membership change does not count, since it involves all nodes.
  */
 export async function whyIncomplete({ links, bootstrap, resync, buckets }: Components): Promise<string | null> {
   const isRebuilding = bootstrap.isWholeStorage

@@ -154,8 +154,8 @@ export class Editor<Value> {
   /** Returns whether the member is new. */
   set(member: string, value: Value): boolean {
     const isNew = this.get(member) === undefined
-    // Check the size before the end of the command. V8 hashes a long string by its length alone, so adding megabytes of
-    // long members to the map would take quadratic time.
+    // Check the size at each member, and not only at the end of the command. V8 hashes a long string by its length
+    // alone, so adding megabytes of long members to the map would take quadratic time.
     if (isNew) this.#newMemberBytes += member.length
     if (this.#newMemberBytes > this.#bytesMax)
       throw tooLarge(this.before.type.name, this.#bytesMax, this.#newMemberBytes)

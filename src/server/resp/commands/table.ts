@@ -49,8 +49,8 @@ export function isSupported(name: string): boolean {
 }
 
 /**
- * The commands of Redis that Quorate does not support. Redis would queue them in a transaction, so there they are
- * refused only at EXEC.
+ * The commands that Redis queues in a transaction and that Quorate does not support. In a transaction they are refused
+ * only at EXEC, whereas an unknown command is refused at once.
  */
 export const UNSUPPORTED: ReadonlySet<string> = new Set(
   `acl asking bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop
