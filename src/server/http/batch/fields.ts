@@ -45,13 +45,13 @@ function optionalText(name: string, value: unknown): string | undefined {
 }
 
 /**
- * The stand-in for an overlong token. No valid context, lease token, idempotency key or content encoding is this long.
+ * Replaces an overlong token. No valid context, lease token, idempotency key or content encoding is this long.
  */
 const OVERLONG = '?'.repeat(32 * 1024)
 
 /**
  * Reads a token, and replaces an overlong one by `OVERLONG` so that the batch does not keep it in memory. The service
- * then refuses the stand-in with the field's usual error.
+ * then refuses the placeholder with the field's usual error.
  */
 function optionalToken(name: string, value: unknown): string | undefined {
   const token = optionalText(name, value)
