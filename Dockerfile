@@ -1,4 +1,4 @@
-# One node of a cluster: `docker run -e QUORATE_NAME=node-0 -v quorate:/data -p 7480:7480 quorate:0.9.0`. The image needs no writable root
+# One node of a cluster: `docker run -e QUORATE_NAME=node-0 -v quorate:/data -p 7480:7480 quorate:0.10.0`. The image needs no writable root
 # (`--read-only` works) and no init process; pass `--init` if you start other processes in the container.
 
 FROM node:24-bookworm-slim AS base

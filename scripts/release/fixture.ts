@@ -3,7 +3,8 @@
 // while one node is down. From feature level 2 on, the cluster has values on disk and so disk format 6, while the single
 // node keeps format 5. From level 3 on, the nodes are stopped with the locks of unfinished transactions. From level 4
 // on, a second backup reads those locks from a snapshot, and the cluster's member table has a cancelled replacement.
-// From level 7 on, there is a differential backup with its base, and a narrowed context.
+// From level 7 on, there is a differential backup with its base, and a narrowed context. From level 8 on, there are
+// first attempts of fenced writes.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
@@ -69,6 +70,13 @@ interface Put {
   readonly body: string
 }
 
+interface FencedPut {
+  readonly path: string
+  readonly body: string
+  readonly untilMs: number
+  readonly id: string
+}
+
 interface BackupSummary {
   readonly keys: number
   /** Absent without a snapshot. */
@@ -106,6 +114,8 @@ export interface Fixture extends Recording {
   readonly cancelledReplacement?: Replacement
   /** From feature level 7 on: a set of `covered` and `spared`, and a context that covers only the first. */
   readonly narrowedContext?: { readonly path: string; readonly context: string }
+  /** From feature level 8 on: first attempts, whose keys are not among `keys`. */
+  readonly fencedPuts?: readonly FencedPut[]
   readonly listings: readonly { readonly path: string; readonly pages: readonly Page[] }[]
 }
 
@@ -172,6 +182,7 @@ class Recorder {
   readonly #partialContexts: Fixture['partialContexts'][number][] = []
   readonly #idempotentPuts: Fixture['idempotentPuts'][number][] = []
   readonly #retries: Retry[] = []
+  readonly #fencedPuts: FencedPut[] = []
   readonly #level: number
   readonly #hasModes: boolean
   #requests = 0
@@ -273,6 +284,7 @@ class Recorder {
       ...(snapshotBackup && { snapshotBackup }),
       ...(cancelledReplacement && { cancelledReplacement }),
       ...(narrowedContext && { narrowedContext }),
+      ...(this.#level >= 8 && { fencedPuts: this.#fencedPuts }),
       listings,
     }
   }
@@ -319,6 +331,13 @@ class Recorder {
       this.#idempotentPuts.push({ ...put, version: headers['quorate-version'] ?? '' })
     }
     await this.#put(at('idempotent-overwritten'), 'later', { 'quorate-context': 'latest' })
+
+    if (this.#level >= 8) {
+      const put = { path: at('fenced'), body: 'once', untilMs: Date.now() + WITHIN_MS, id: '0123456789abcdef' }
+      const headers = { 'content-type': 'text/plain', 'quorate-fence': `0.${put.untilMs}.${put.id}` }
+      await this.#send('PUT', put.path, { body: put.body, headers })
+      this.#fencedPuts.push(put)
+    }
 
     for (const value of ['loses', 'wins']) await this.#put(at('lww', 'latest'), value)
     await this.#put(at('lease', 'leases'), 'held')

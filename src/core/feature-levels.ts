@@ -6,7 +6,7 @@
 // only once all members have it. The level of a released feature never changes.
 
 /** The level of this build. Raise it with the first feature that is added after a release. */
-export const FEATURE_LEVEL = 8
+export const FEATURE_LEVEL = 9
 
 /** Release 0.1.0 advertises no level. A member also counts as this level for as long as its own level is unknown. */
 export const NO_FEATURE_LEVEL = 0

@@ -8,6 +8,7 @@ import { featureLevelOf } from '../checkout.ts'
 import { probeCancellation, probeRepairSwitches } from './administration.ts'
 import { probeCopies, probeHedgedWrites } from './copies.ts'
 import type { Facts } from './facts.ts'
+import { probeConditionsAndParameters, probeFencedWrites } from './fences.ts'
 import { probeFollowing } from './following.ts'
 import { addMetrics } from './metrics.ts'
 import { probeModeCommands, probeModes } from './modes.ts'
@@ -84,6 +85,10 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   if (level >= 7) {
     await probeHedgedWrites(probe)
     await probeCopies(probe, cluster.folder)
+  }
+  if (level >= 8) {
+    await probeFencedWrites(probe)
+    await probeConditionsAndParameters(probe)
   }
   await observeStatus()
 

@@ -49,7 +49,7 @@ const recordings = releases().flatMap(({ version, commit }) =>
   }),
 )
 
-const isLatest = (name: string): boolean => name.endsWith(releaseOf().version)
+const isLatest = (name: string): boolean => name.endsWith(` ${releaseOf().version}`)
 const isIn = (path: string, ...buckets: string[]): boolean => buckets.includes(path.split('/')[3] ?? '')
 /** These keys take no PUT. */
 const isDataType = (path: string): boolean => isIn(path, 'counter', 'set', 'map')
@@ -314,6 +314,17 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (name, fi
       const headers = { 'content-type': 'application/json', 'quorate-context': context }
       expect((await call('POST', `${path}/update`, headers, '{"remove":["covered","spared"]}')).status).toBe(200)
       expect(JSON.parse((await call('GET', path, {})).body.toString())).toEqual({ value: ['spared'] })
+    })
+
+  if (fixture.fencedPuts)
+    test('a retry of its fenced writes adds no sibling', async () => {
+      for (const { path, body, untilMs, id } of fixture.fencedPuts!) {
+        const read = async () => (await call('GET', path, {})).body.toString()
+        expect(await read(), path).toBe(body)
+        const headers = { 'content-type': 'text/plain', 'quorate-fence': `${untilMs}.${untilMs + 2 * HOUR_MS}.${id}` }
+        expect((await call('PUT', path, headers, body)).status, path).toBeLessThan(300)
+        expect(await read(), path).toBe(body)
+      }
     })
 
   // This test changes the members, so it comes last.
