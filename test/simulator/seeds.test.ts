@@ -2,6 +2,7 @@
 
 import { afterAll, expect, test } from 'vitest'
 import { runSeedTask, seedPool, type SeedTask } from '../../scripts/simulate/seed-worker.ts'
+import { planOf } from '../../src/simulator/plans/full-plan.ts'
 import { Report } from '../../src/simulator/reports/report.ts'
 import type { SeedResult } from '../../src/simulator/run.ts'
 import { flagsOf, type Workload } from '../../src/simulator/workloads.ts'
@@ -16,9 +17,19 @@ afterAll(() => pool[Symbol.asyncDispose]())
 
 const run = async (task: SeedTask): Promise<SeedResult> => (await (COVERED ? runSeedTask(task) : pool.run(task))).result
 
-async function passing(workload: Workload, count: number, operationsMin: number): Promise<SeedResult[]> {
+/** A seed draws a few of many kinds of fault, so the first seeds need not have the most common ones. This one has them. */
+const EVERYDAY_SEED = 2518
+
+/** Runs the first `count` seeds, and then the `further` ones. */
+async function passing(
+  workload: Workload,
+  count: number,
+  operationsMin: number,
+  further: readonly number[] = [],
+): Promise<SeedResult[]> {
   const results: SeedResult[] = []
-  for (let seed = 1; seed <= Number(COVERED ?? count); seed++) {
+  const first = Array.from({ length: Number(COVERED ?? count) }, (_, index) => index + 1)
+  for (const seed of [...first, ...further]) {
     const result = await run({ seed, workload })
     expect(result.violations, `npm run simulate -- ${flagsOf(workload).join()} --seed ${seed} --trace`).toEqual([])
     expect(result.operationCount).toBeGreaterThanOrEqual(operationsMin)
@@ -27,13 +38,22 @@ async function passing(workload: Workload, count: number, operationsMin: number)
   return results
 }
 
-test('ordinary seeds violate nothing, and their failed operations are mostly judged', LIMIT, async () => {
-  const results = await passing('ordinary', IS_RELEASE ? 24 : 3, 200)
-  for (const { faultCount } of results) expect(faultCount).toBeGreaterThanOrEqual(10)
-  const [, judged, excused] = /G11 failed operations +(\d+) +(\d+)/.exec(new Report(results).text) ?? []
-  // In a few seeds, one long fault can outweigh all others.
-  expect(Number(judged)).toBeGreaterThan(IS_RELEASE ? Number(excused) : 0)
-})
+test(
+  'ordinary seeds have everyday faults, violate nothing, and mostly judge their failed operations',
+  LIMIT,
+  async () => {
+    const results = await passing('ordinary', IS_RELEASE ? 24 : 3, 200, [EVERYDAY_SEED])
+    const onThreeNodes = results
+      .filter(({ seed }) => planOf(seed).nodes === 3)
+      .flatMap(({ faults }) => Object.keys(faults))
+    for (const kind of ['kill', 'pause', 'split'])
+      expect(onThreeNodes, `choose an EVERYDAY_SEED with three nodes and a ${kind}`).toContain(kind)
+    for (const { faultCount } of results) expect(faultCount).toBeGreaterThanOrEqual(10)
+    const [, judged, excused] = /G11 failed operations +(\d+) +(\d+)/.exec(new Report(results).text) ?? []
+    // In a few seeds, one long fault can outweigh all others.
+    expect(Number(judged)).toBeGreaterThan(IS_RELEASE ? Number(excused) : 0)
+  },
+)
 
 test('seeds of counters, sets and maps match the ledger', LIMIT, async () => {
   for (const { verdicts } of await passing('data-types', IS_RELEASE ? 20 : 2, 40))
