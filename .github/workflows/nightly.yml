@@ -1,4 +1,4 @@
-# Runs every workload of the simulator on fresh seeds, and the whole of each step of which the release check runs a share.
+# Runs every workload of the simulator on fresh seeds, and the whole of every step of the release check.
 # It is apart from ci.yml, whose verdict on a commit never changes.
 name: Nightly
 
@@ -42,44 +42,62 @@ jobs:
             exit 1
           fi
 
-  whole:
-    runs-on: ubuntu-24.04
-    # The step's own deadline comes first.
-    timeout-minutes: 300
+  release-check:
     strategy:
       fail-fast: false
       matrix:
+        # test/tooling/ci/release-plan.test.ts compares these with the plan.
         step:
+          - checks
           - explore-commands
           - explore-long
           - explore-walks
           - explore-wide
+          - installers
+          - mutants-atomic
+          - mutants-buckets
+          - mutants-damage
+          - mutants-data-types
+          - mutants-operator
+          - mutants-ordinary-1
+          - mutants-ordinary-2
+          - mutants-transactions
+          - partition-mutants
+          - runtimes
+          - suites-clients
+          - suites-disk-faults
+          - suites-engine
+          - suites-package
+          - suites-partitions
+          - suites-rest
+          - suites-scenarios
+          - suites-server
+          - suites-simulator
+          - suites-system
+          - suites-upgrades
           - torture-ageing
+          - torture-atomic
+          - torture-checkpoints
+          - torture-disk
+          - torture-elastic
+          - torture-hostile
+          - torture-identity
           - torture-kill
+          - torture-listing
           - torture-members
+          - torture-overload
           - torture-partition
+          - torture-pause
           - torture-power
+          - torture-reachability
           - torture-snapshots
           - torture-steps
           - torture-transactions
-    # The scenarios create network namespaces and mount file systems as root.
-    container:
-      image: node:24-bookworm
-      options: --privileged --init
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          # The explorer takes the latest release from the history.
-          fetch-depth: 0
-          persist-credentials: false
-      - name: Install the tools for network and disk faults
-        run: |
-          apt-get update -qq
-          apt-get install -qq -y --no-install-recommends e2fsprogs iproute2 nftables strace
-      - name: Let root use the checkout
-        run: git config --system --add safe.directory '*'
-      - run: npm ci --no-audit --no-fund
-      - run: npm run test:release -- --whole ${{ matrix.step }}
-      - name: Print the step's log
-        if: always()
-        run: cat .release-check/*/*.log
+          - torture-upgrade
+          - torture-upgrade-no-secret
+          - torture-wipe
+    uses: ./.github/workflows/tests.yml
+    with:
+      command: .ci/run --release --whole ${{ matrix.step }}
+      # The step's own deadline comes first.
+      minutes: 300

@@ -46,6 +46,6 @@ test.for([
 })
 
 test('CI does not set the seed', () => {
-  for (const file of ['.ci/run', '.github/workflows/ci.yml', 'package.json'])
+  for (const file of ['.ci/run', '.github/workflows/ci.yml', '.github/workflows/tests.yml', 'package.json'])
     expect(readFileSync(join(PROJECT, file), 'utf8'), file).not.toContain('QUORATE_TEST_SEED')
 })

@@ -1,7 +1,9 @@
 // The steps of the release check leave nothing out, and those that would disturb each other never run at once.
 
-import { globSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { parse } from 'yaml'
 import { PROJECT } from '../../../scripts/check/process.ts'
 import { releaseSteps } from '../../../scripts/ci/release/plan.ts'
 import { nextStep } from '../../../scripts/ci/release/schedule.ts'
@@ -18,6 +20,33 @@ const TWO_CORES = 3
 
 const stepsOf = (kind: string): Step[] => STEPS.filter(({ name }) => name.startsWith(`${kind}-`))
 const named = (wanted: string): Step => STEPS.find(({ name }) => name === wanted) as Step
+
+interface Job {
+  readonly strategy: { readonly matrix: Readonly<Record<string, readonly unknown[]>> }
+  readonly uses: string
+  readonly with: { readonly command: string; readonly minutes: number }
+}
+
+function jobOf(workflow: string, name: string): Job {
+  const text = readFileSync(join(PROJECT, '.github/workflows', workflow), 'utf8')
+  return (parse(text) as { jobs: Record<string, Job> }).jobs[name]!
+}
+
+test('the nightly workflow has a job for every step', () => {
+  const { matrix } = jobOf('nightly.yml', 'release-check').strategy
+  expect(matrix, 'list the steps in .github/workflows/nightly.yml').toEqual({
+    step: STEPS.map(({ name }) => name).sort(),
+  })
+})
+
+test('the nightly workflow runs each step whole, with the set-up of CI, and until its deadline', () => {
+  const nightly = jobOf('nightly.yml', 'release-check')
+  expect(nightly.uses).toBe(jobOf('ci.yml', 'test').uses)
+  expect(nightly.with.command).toBe('.ci/run --release --whole ${{ matrix.step }}')
+  const setUpMinutes = 20
+  for (const { name, deadlineMs } of STEPS)
+    expect(setUpMinutes + deadlineMs / 60_000, name).toBeLessThanOrEqual(nightly.with.minutes)
+})
 
 test('each test file runs once, except for the short forms of the scenarios', () => {
   const files = stepsOf('suites').flatMap(({ command }) => command.slice(command.indexOf('files') + 1))
