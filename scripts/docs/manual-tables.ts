@@ -68,6 +68,7 @@ const CODES_BY_SECTION: Readonly<Record<string, readonly ProblemCode[]>> = {
   '../guides/retries.md#late-retries': ['retry-too-old'],
   '../guides/watching.md#the-change-feed': ['no-feed', 'cursor-expired'],
   '../operations/failures.md': ['quorum-not-met'],
+  '../operations/members.md#when-the-data-does-not-fit': ['no-room'],
   '../operations/members.md#when-a-removal-could-lose-data': ['quorum-at-risk'],
   '../operations/monitoring.md#readiness': ['not-ready'],
   '../operations/recover.md#corrupt-and-lost-values': ['value-lost'],

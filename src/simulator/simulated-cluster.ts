@@ -56,7 +56,7 @@ export interface Host {
   readonly runsAs: string
   /** The options for the node's next start. */
   attributes: Pick<NodeOptions, 'weight' | 'zone'> &
-    Partial<Pick<NodeOptions, 'partitions' | 'expect' | 'featureLevel' | 'dev' | 'acceptLoss'>>
+    Partial<Pick<NodeOptions, 'partitions' | 'expect' | 'join' | 'featureLevel' | 'dev' | 'acceptLoss'>>
   readonly disk: SimulatedDisk
   process: SimulatedProcess | null
   node: QuorateNode | null

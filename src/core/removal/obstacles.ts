@@ -6,26 +6,13 @@ import { membersGivenUp } from './replacements.ts'
 import { nodeNameOf } from '../ring/hosts.ts'
 import type { MemberCondition, Prediction } from './prediction.ts'
 import { named } from '../name-list.ts'
-
-/**
- * The safety margin on the space that a member needs for incoming data. Partitions differ in size, and stored data
- * takes more space than its live bytes.
- */
-const ROOM_FACTOR = 1.25
-
-interface Room {
-  readonly dataBytes: number
-  readonly freeBytes: number
-}
+import { type MemberRoom, RESOURCES, shortagesIn } from './room.ts'
 
 /** A member's reply to `ABSENCE` in `protocol/removal-messages.ts`, which describes the fields. */
-export interface MemberReport {
+export interface MemberReport extends MemberRoom {
   readonly silentMs: number
   readonly syncedMs: number
   readonly unreachable: readonly string[]
-  readonly memory: Room
-  /** Null without a disk, or if its size is unknown. */
-  readonly disk: Room | null
 }
 
 export interface Survey {
@@ -117,37 +104,9 @@ export function obstacleInPlan(survey: Survey, plan: Prediction, ownedBy: (membe
   if (plan.quorumsAtRisk > 0)
     return `It may hold the only copies of writes, because a bucket has w=1, or had it since the members last synced, or several replicas are on it. ${byForce}`
   if (plan.needsForce) return `It has half of the members or more. ${byForce}`
-  for (const resource of ['disk', 'memory'] as const) {
-    const cramped = membersWithoutRoom(survey, plan, ownedBy, resource)
-    if (cramped.length === 0) continue
-    const lacks = resource === 'disk' ? 'disk space' : 'memory'
-    return `Some members lack the ${lacks} for its data: ${named(cramped)}. Start a new host with --join, give them more, or delete data.`
-  }
-  return null
-}
-
-/** Estimates what each member would receive from the size of the average partition. */
-function membersWithoutRoom(
-  { table, replies }: Survey,
-  plan: Prediction,
-  ownedBy: (member: string) => number,
-  resource: 'disk' | 'memory',
-): string[] {
-  const rooms = plan.members.flatMap(({ name, after }) => {
-    const room = replies.get(name)?.[resource]
-    if (!room) return []
-    const owned = table.transitions.mayPropose(name) ? ownedBy(name) : 0
-    return [{ ...room, name, after, owned }]
-  })
-  const owners = rooms.filter(({ owned }) => owned > 0)
-  const totalBytes = owners.reduce((sum, { dataBytes }) => sum + dataBytes, 0)
-  const totalOwned = owners.reduce((sum, { owned }) => sum + owned, 0)
-  const bytesEach = totalBytes / Math.max(1, totalOwned)
-  const cramped = rooms.filter(({ after, owned, dataBytes, freeBytes }) => {
-    // A joining node has received a part of its share already.
-    const receivedBytes = owned === 0 ? dataBytes : 0
-    const incomingBytes = (after - owned) * bytesEach - receivedBytes
-    return ROOM_FACTOR * incomingBytes > freeBytes
-  })
-  return cramped.map(({ name }) => name)
+  const shortages = shortagesIn(survey, plan, ownedBy)
+  const lacked = shortages[0]?.resource
+  if (lacked === undefined) return null
+  const cramped = shortages.filter(({ resource }) => resource === lacked).map(({ member }) => member)
+  return `Some members lack the ${RESOURCES[lacked]} for its data: ${named(cramped)}. Start a new host with --join, give them more, or delete data.`
 }

@@ -68,6 +68,7 @@ export type MembersOutcome =
   /** `hasLowerW` says whether the check used a bucket's earlier, lower `w`, on which writes may still depend. */
   | (QuorumAtRisk & { readonly hasLowerW: boolean; readonly wayOut: WayOut })
   | Exclude<Refusal, QuorumAtRisk>
+  | { readonly type: 'no-room'; readonly lacksRoom: MemberPlan['lacksRoom'] }
   | NotServing
 
 export type { BucketState, ChangesOptions, ChangesOutcome, NoSnapshot, ScriptRequest, WatchListener }
@@ -256,8 +257,11 @@ export interface NodeApi {
   getBucket(bucket: string): BucketState
   /** 0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent. */
   generationOf(bucket: string): number
-  /** Predicts the effect of membership changes, and starts them if `isMade`. */
-  changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
+  /**
+   * Predicts the effect of membership changes, and starts them if `isMade`. With `mustFit`, it refuses them if some
+   * members have no room for their data.
+   */
+  changeMembers(changes: readonly Change[], isMade: boolean, mustFit?: boolean): Promise<MembersOutcome>
   /** Withdraws the member's pending replacement. */
   cancelReplacement(member: string): Promise<CancelOutcome>
   /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */

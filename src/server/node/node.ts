@@ -250,7 +250,7 @@ export class QuorateNode implements NodeApi {
     return { type: 'ok', floor: highest }
   }
 
-  async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {
+  async changeMembers(changes: readonly Change[], isMade: boolean, mustFit: boolean = false): Promise<MembersOutcome> {
     if (isMade && this.lifecycle.whyNotChangingMembers() === null) {
       const mayPropose = await this.#waitUntilMayPropose()
       if (!mayPropose) return { type: 'not-serving', detail: adviceWhileJoining(this.name) }
@@ -267,8 +267,10 @@ export class QuorateNode implements NodeApi {
       return { type: 'not-serving', detail: 'this node is being removed: ask another member' }
     const whyFull = changes.some(needsRoom) ? whyTableIsFull(table) : null
     if (whyFull !== null) return { type: 'table-full', detail: whyFull }
-    const outcome = await guardedChange(this.lifecycle.requireComponents(), this.#options, table, changes, isMade)
-    return outcome ?? this.changeMembers(changes, isMade)
+    const outcome = await guardedChange(this.lifecycle.requireComponents(), this.#options, table, changes, isMade, {
+      ifNoRoom: mustFit ? 'refuse' : 'warn',
+    })
+    return outcome ?? this.changeMembers(changes, isMade, mustFit)
   }
 
   async cancelReplacement(member: string): Promise<CancelOutcome> {

@@ -164,7 +164,13 @@ export const MemberPlanJson = Type.Object({
     { member: text(), with: text(), change: oneOf(['leave', 'remove']) },
     'The pending replacements that the change carries out as well. Any change sets off the `remove` of a member that has been dead since its replacement was requested, even if the new node has not joined. All figures include them.',
   ),
-  warnings: optional(texts('Present if the change was accepted, but waits for an unreachable member.')),
+  lacksRoom: rows(
+    { member: text(), resource: oneOf(['disk', 'memory']), bytes: count('An estimate of what it lacks.') },
+    'The members that would exceed a budget, as far as they have answered. Unless it is empty, a leave or a change of weight or zone is refused with `no-room`, or needs `force`.',
+  ),
+  warnings: optional(
+    texts('Present if members lack room for the change, or if it was accepted but waits for an unreachable member.'),
+  ),
   needsForce: flag(
     'Whether the change is refused with `quorum-at-risk`. A removal can be forced; any other change needs the removals in `setsOff` to be cancelled or forced first.',
   ),

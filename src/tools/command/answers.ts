@@ -66,7 +66,12 @@ export function failure(answer: Answer, json = false): CommandError {
   const problem = jsonObject(body)
   const code = textAt(problem, 'code')
   if (code === null || !isFromNode(answer)) return new CommandError(foreignAnswer(answer))
-  return new CommandError(describe(answer, problem, code), exitStatus(answer.status, code), json ? body : undefined)
+  return new CommandError(
+    describe(answer, problem, code),
+    exitStatus(answer.status, code),
+    json ? body : undefined,
+    code,
+  )
 }
 
 function exitStatus(status: number, code: string): number {

@@ -258,6 +258,22 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await shows(page, 'The roots are equal')
   })
 
+  test('a change that does not fit names what is lacking, and starts only by force', async () => {
+    await using tab = await openTab(browser, `${cluster.urls[0]}/console#/members`)
+    await tab.page.route('**/v1/cluster/plan', async (route) => {
+      const lacksRoom = [{ member: 'node-2', resource: 'disk', bytes: 5 << 20 }]
+      await route.fulfill({ json: { ...((await (await route.fetch()).json()) as object), lacksRoom } })
+    })
+    await tab.page.route('**/members/node-3/leave', (route) => route.fulfill({ json: {} }))
+    await press(tab.page, 'Leave node-3')
+    await shows(tab.page, /node-2 lacks about 5(?:\.0+)?\sMiB of disk space/)
+    expect(await tab.page.getByRole('button', { name: 'Confirm and start' }).isDisabled()).toBe(true)
+    await tab.page.getByLabel('Go ahead without room').check()
+    const sent = tab.page.waitForRequest('**/members/node-3/leave')
+    await press(tab.page, 'Confirm and start')
+    expect((await sent).postDataJSON()).toEqual({ force: true })
+  })
+
   test('a weight change, a leave and a removal each show a plan, and start only when confirmed', async () => {
     await goTo('Members')
     await shows(page, /quorate start --join 127\.0\.0\.1:\d+/)

@@ -64,6 +64,22 @@ test('leave applies to the node that receives the request', async () => {
   expect(changed).toEqual([[true, { type: 'leave', name: 'node-0' }]])
 })
 
+test.for([
+  ['POST', '/leave', {}],
+  ['POST', '/members/node-1/leave', {}],
+  ['PATCH', '/members/node-1', { weight: 2 }],
+] as const)('%s %s gets 409 if members lack room, unless it is forced', async ([method, url, body]) => {
+  const lacksRoom = [{ member: 'node-2', resource: 'disk', bytes: 5_000_000 }] as const
+  vi.mocked(node).changeMembers.mockImplementation(async (changes, _isMade, mustFit) =>
+    mustFit ? { type: 'no-room', lacksRoom } : changeMembers(changes, false),
+  )
+  const detail: unknown = expect.stringMatching(/5 MiB of disk space on node-2.*"force": true/)
+  expect(await ask(method, url, body)).toMatchObject([409, { code: 'no-room', members: ['node-2'], lacksRoom, detail }])
+  expect((await ask(method, url, { ...body, force: false }))[0]).toBe(409)
+  expect((await ask(method, url, { ...body, force: true }))[0]).toBe(200)
+  expect((await ask('POST', '/members/node-1/replace', { with: 'node-9' }))[0]).toBe(200)
+})
+
 test('removing a member requires force if quorums are at risk', async () => {
   vi.mocked(node).changeMembers.mockImplementationOnce(changeMembers).mockImplementationOnce(changeMembers)
   const [status, problem] = await ask('POST', '/members/node-1/remove')

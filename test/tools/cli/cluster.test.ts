@@ -2,6 +2,7 @@
 
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
 import { fingerprintOf } from '../../../src/clients/client/routing/probes.ts'
+import { roomWarnings, type Shortage } from '../../../src/core/removal/room.ts'
 import { type FakeNode, fakeNode, problem, type Reply, runCli, saying } from './fake-node.ts'
 
 let node: FakeNode | null = null
@@ -417,6 +418,69 @@ test('configuring a bucket with an n above the number of members warns', async (
     stderr: saying('2 members, fewer than the n of bucket "b" (n=3)'),
   })
   expect((await runCli(['bucket', 'b', 'n=2', '--url', node.url])).stderr).toBe('')
+})
+
+describe('a change that does not fit', () => {
+  const lacksRoom = [{ member: 'c', resource: 'memory', bytes: 3 << 20 }]
+
+  /** Serves as all of a, b and c. `plans` are its answers to plans in turn. Returns the changes that it has received. */
+  async function serve(plans: object[], isCramped = false): Promise<() => unknown[]> {
+    const served: FakeNode = await fakeNode(({ method, url, body }) => {
+      const members = ['a', 'b', 'c'].map((name) => ({ name, clientUrl: served.url }))
+      if (method === 'GET') return { status: 200, body: { ...settled, id: 'x', members } }
+      if (url.endsWith('/plan')) return { status: 200, body: { ...plan, ...plans.shift() } }
+      if (isCramped && !url.endsWith('/remove') && !body.includes('"force":true')) return problem(409, 'no-room')
+      return { status: 200, body: { ...plan, lacksRoom: isCramped ? lacksRoom : [] } }
+    })
+    node = served
+    return () =>
+      served.seen
+        .filter(({ method, url }) => method !== 'GET' && !url.endsWith('/plan'))
+        .map(({ body }) => JSON.parse(body.toString() || 'null') as unknown)
+  }
+  const run = (line: string) => runCli(['cluster', ...line.split(' '), '--url', node!.url])
+
+  test.for<[string, unknown[]]>([
+    ['leave', [null]],
+    ['leave --force', [{ force: true }]],
+    ['leave a b', [{ name: 'a' }, { name: 'b' }]],
+    ['leave a b --force', ['a', 'b'].map((name) => ({ name, force: true }))],
+    ['set a --weight 2', [{ weight: 2 }]],
+    ['set a --weight 2 --force', [{ weight: 2, force: true }]],
+  ])('"%s" sends force only if it is given', async ([line, bodies]) => {
+    const sent = await serve([{ lacksRoom: [] }])
+    expect([(await run(line)).status, sent()]).toEqual([0, bodies])
+  })
+
+  test.for([
+    ['the node at --url', [{ lacksRoom }]],
+    ['a leaving member, if the node at --url is too old', [{}, { lacksRoom }]],
+  ] as const)('no leave is sent if %s finds no room for all of them', async ([, plans]) => {
+    const sent = await serve([...plans])
+    const { status, stdout, stderr } = await run('leave a b --json')
+    expect([status, sent()]).toEqual([1, []])
+    expect(JSON.parse(stdout)).toMatchObject({ status: 409, code: 'no-room', members: ['c'], lacksRoom })
+    expect(stderr).toMatch(/409 no-room[^]*3 MiB of memory on c/)
+  })
+
+  test('leaves that fit together go on although one alone would not, but unchecked ones do not', async () => {
+    const sent = await serve([{ lacksRoom: [] }], true)
+    expect(await run('leave a b')).toMatchObject({
+      status: 0,
+      stderr: expect.not.stringContaining('no room') as string,
+    })
+    expect(sent()).toEqual(['a', 'b'].flatMap((name) => [{ name }, { name, force: true }]))
+    expect([(await run('leave a b')).status, (await run('leave a')).status]).toEqual([1, 1])
+  })
+
+  test.for(['plan --leave a', 'remove a -y', 'remove a -y --wait', 'leave a --force'])(
+    '"%s" warns once',
+    async (line) => {
+      await serve([{ lacksRoom, warnings: roomWarnings(lacksRoom as Shortage[]) }], true)
+      const { status, stderr } = await run(line)
+      expect([status, stderr.match(/warning: c has no room/g)?.length]).toEqual([0, 1])
+    },
+  )
 })
 
 test('a member that is down cannot leave, and the error points to remove', async () => {

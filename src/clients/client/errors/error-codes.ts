@@ -52,6 +52,7 @@ export const NODE_ERROR_CODES = [
   'precondition-failed',
   'put-unsupported',
   'quorum-at-risk',
+  'no-room',
   'quorum-not-met',
   'range-not-satisfiable',
   'replacement-begun',

@@ -7,7 +7,7 @@ import { MemberName } from '../overview/member-state.tsx'
 import type { Polled } from '../state/feed.ts'
 import { useAction, useDebounced, useLoad } from '../state/hooks.ts'
 import { CheckField, Dialog, Form, Submit, TextField } from '../ui/form.tsx'
-import { byName, counted, formatCount, formatShare, listed, subject, sum } from '../ui/format.ts'
+import { byName, counted, formatBytes, formatCount, formatShare, listed, subject, sum } from '../ui/format.ts'
 import { Bar, Empty, Failure, Loading, Notice, Table } from '../ui/parts.tsx'
 
 export interface Change {
@@ -55,7 +55,10 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
   // A running member can hand off its data, so its removal is never forced.
   const mayForce = needsForce && !isRunning
   const isConfirmed = !isRemoval || (confirmation === name && (!needsForce || (mayForce && isForced)))
-  const isReady = Boolean(plan.value) && typed === planned && isConfirmed && !action.isBusy
+  // A node of a release up to 0.9.0 does not report room.
+  const lacksRoom = plan.value?.lacksRoom ?? []
+  const needsRoom = (kind === 'leave' || kind === 'weight') && lacksRoom.length > 0
+  const isReady = Boolean(plan.value) && typed === planned && isConfirmed && (!needsRoom || isForced) && !action.isBusy
   const setsOff = plan.value?.setsOff ?? []
   const removed = [
     ...(isRemoval ? [name] : []),
@@ -67,8 +70,8 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
 
   const start = async (): Promise<void> => {
     const path = `v1/cluster/members/${segment(name)}`
-    const json = { ...(kind === 'replace' && { with: replacement }), ...(needsForce && { force: true }) }
-    if (kind === 'weight') await request(path, { method: 'PATCH', json: { weight } })
+    const json = { ...(kind === 'replace' && { with: replacement }), ...((needsForce || needsRoom) && { force: true }) }
+    if (kind === 'weight') await request(path, { method: 'PATCH', json: { ...json, weight } })
     else await request(`${path}/${kind}`, { method: 'POST', json })
     onStarted()
   }
@@ -134,6 +137,19 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
             been removed.
           </Notice>
         )}
+        {lacksRoom.length > 0 && (
+          <Notice tone={needsRoom ? 'bad' : 'warn'}>
+            {`The data does not fit: ${listed(lacksRoom.map(shortageInWords))}. A full member refuses writes and holds up the change. Give them more, delete data, or add a node.`}
+          </Notice>
+        )}
+        {needsRoom && (
+          <CheckField
+            label="Go ahead without room"
+            hint="I accept that writes may be refused until the members have room."
+            value={isForced}
+            onChange={setForced}
+          />
+        )}
         {mayForce && (
           <CheckField
             label="Force the removal"
@@ -149,6 +165,10 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
       </Form>
     </Dialog>
   )
+}
+
+function shortageInWords({ member, resource, bytes }: Plan['lacksRoom'][number]): string {
+  return `${member} lacks about ${formatBytes(bytes)} of ${resource === 'disk' ? 'disk space' : 'memory'}`
 }
 
 function PlanView({ plan, polled }: { plan: Plan; polled: Polled }) {

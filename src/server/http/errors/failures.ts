@@ -1,5 +1,6 @@
 // Maps outcomes and coded errors of the lower modules to problems. Retry-After is set only if nothing was applied.
 
+import { membersIn, roomRefusal } from '../../../core/removal/room.ts'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure, ListOutcome, UpgradeRequired, WrongBucketMode } from '../../../dynamo/coordinator/operations.ts'
 import type { BucketOutcome, CancelOutcome, DeleteBucketOutcome, MembersOutcome } from '../../node/api.ts'
@@ -413,6 +414,14 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
       }
     case 'quorum-at-risk':
       return { code: outcome.type, detail: riskInWords(outcome), fields: { partitions: outcome.partitions } }
+    case 'no-room': {
+      const { lacksRoom } = outcome
+      return {
+        code: outcome.type,
+        detail: roomRefusal(lacksRoom),
+        fields: { members: membersIn(lacksRoom), lacksRoom },
+      }
+    }
     case 'replacement-begun':
       return { code: outcome.type, detail: begunInWords(outcome, 'changed') }
     case 'upgrade-required':

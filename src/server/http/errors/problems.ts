@@ -33,6 +33,7 @@ export const PROBLEMS = {
   'too-many-deletions': { status: 409, title: 'The limit on deleted buckets is reached' },
   'upgrade-required': { status: 409, title: 'Some members run a version without this feature' },
   'quorum-at-risk': { status: 409, title: 'The change would lose quorums' },
+  'no-room': { status: 409, title: 'Some members have no room for the change' },
   'unknown-member': { status: 404, title: 'No such member' },
   'no-replacement': { status: 404, title: 'The member has no pending replacement' },
   'replacement-begun': { status: 409, title: 'The replacement has begun to move data' },

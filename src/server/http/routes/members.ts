@@ -43,17 +43,20 @@ const planBody = only({
 })
 const force = optional(flag())
 const removeBody = orNull(only({ force }))
+const despiteRoom = optional(flag('Whether to go ahead although some members have no room for the data.'))
 const leaveBody = orNull(
   only({
     name: optional(text('If given, the request is refused unless the receiving node has this name.')),
+    force: despiteRoom,
   }),
 )
+const leaveMemberBody = orNull(only({ force: despiteRoom }))
 const replacement = Type.String({
   ...newName,
   description: 'The name of the replacement node. Start it with `--join`, before or after this request.',
 })
 const replaceBody = only({ with: replacement, force })
-const attributesBody = only(attributes)
+const attributesBody = only({ ...attributes, force: despiteRoom })
 const MemberPath: TSchema = Type.Object({ member: name })
 
 interface OfMember {
@@ -70,8 +73,13 @@ const CHANGING = {
 } as const
 
 export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
-  const change = async (reply: FastifyReply, changes: readonly Change[], isMade: boolean): Promise<unknown> => {
-    const outcome = await node.changeMembers(changes, isMade)
+  const change = async (
+    reply: FastifyReply,
+    changes: readonly Change[],
+    isMade: boolean,
+    mustFit = false,
+  ): Promise<unknown> => {
+    const outcome = await node.changeMembers(changes, isMade, mustFit)
     return outcome.type === 'ok' ? outcome.plan : sendProblem(reply, problemOfMembers(outcome))
   }
 
@@ -128,7 +136,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     ...CHANGING,
     operationId: 'leaveCluster',
     summary: 'Makes this node hand off its data, leave the cluster and exit',
-    problems: ['unknown-member', 'quorum-at-risk'],
+    problems: ['unknown-member', 'quorum-at-risk', 'no-room'],
     body: leaveBody,
     handler: ({ body }, reply) => {
       // The request may have reached the wrong node: an address such as 127.0.0.1 is a different node on each machine.
@@ -137,17 +145,17 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
           'unknown-member',
           `this is ${node.name}, not ${quoted(body.name)}; send the request to the node that is to leave`,
         )
-      return change(reply, [{ type: 'leave', name: node.name }], true)
+      return change(reply, [{ type: 'leave', name: node.name }], true, body?.force !== true)
     },
   })
-  route<OfMember>('POST', '/v1/cluster/members/:member/leave', {
+  route<OfMember & { Body: Static<typeof leaveMemberBody> }>('POST', '/v1/cluster/members/:member/leave', {
     ...CHANGING,
     operationId: 'leaveMember',
     summary: 'Makes a member hand off its data, leave the cluster and exit',
-    problems: ['unknown-member', 'quorum-at-risk', 'members-unreachable'],
+    problems: ['unknown-member', 'quorum-at-risk', 'no-room', 'members-unreachable'],
     params: MemberPath,
-    body: orNull(only({})),
-    handler: ({ params: { member } }, reply) => {
+    body: leaveMemberBody,
+    handler: ({ params: { member }, body }, reply) => {
       // The leave would wait for the unreachable member, and block every later membership change.
       if (node.status.cluster().members.some(({ name, status }) => name === member && status === 'unreachable'))
         throw new Refusal(
@@ -155,7 +163,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
           `${member} is unreachable, so it cannot hand off its data; start it again, or remove it if it is gone for good`,
           { fields: { members: [member], outcome: 'not-applied' }, headers: { 'retry-after': '1' } },
         )
-      return change(reply, [{ type: 'leave', name: member }], true)
+      return change(reply, [{ type: 'leave', name: member }], true, body?.force !== true)
     },
   })
   route<OfMember & { Body: Static<typeof removeBody> }>('POST', '/v1/cluster/members/:member/remove', {
@@ -197,9 +205,9 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     ...CHANGING,
     operationId: 'setMember',
     summary: 'Changes a member’s weight or zone',
-    problems: ['unknown-member', 'quorum-at-risk'],
+    problems: ['unknown-member', 'quorum-at-risk', 'no-room'],
     params: MemberPath,
     body: attributesBody,
-    handler: ({ params: { member }, body }, reply) => change(reply, [setting(member, body)], true),
+    handler: ({ params: { member }, body }, reply) => change(reply, [setting(member, body)], true, body.force !== true),
   })
 }

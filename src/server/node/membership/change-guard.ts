@@ -1,5 +1,5 @@
-// Carries out a request for a membership change, unless it could discard the last copy of a strict write. This file
-// gathers the facts, and core/removal/decision.ts decides.
+// Carries out a request for a membership change, unless it could discard the last copy of a strict write, or does
+// not fit. This file gathers the facts, and core/removal/decision.ts and `room-check.ts` decide.
 //
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
 // that other members are making at the same moment, and the pending removals that the change would trigger.
@@ -14,13 +14,17 @@ import type { Components } from '../components.ts'
 import { type MemberCondition, setOffBy, unknownIn } from '../../../core/removal/prediction.ts'
 import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'
-import { unsyncedWithout } from './survivor-sync.ts'
+import { shortagesCausedBy } from './room-check.ts'
+import { pollAbsence, unsyncedWithout } from './survivor-sync.ts'
 import { exchangeMemberTables } from './table-exchange.ts'
 import { isGuarded, judge, type Decision } from '../../../core/removal/decision.ts'
+import { roomWarnings } from '../../../core/removal/room.ts'
 import { wayOutOf } from '../../../core/removal/way-out.ts'
 import { waitsOf } from '../status/waits.ts'
 
 export interface GuardHooks {
+  /** What to do if some members have no room for the change. By default, the guard does not ask for their room. */
+  readonly ifNoRoom?: 'refuse' | 'warn'
   /** Asked last, just before the change is proposed. */
   readonly isStillWanted?: (plan: MemberPlan) => boolean
   /** Replaces the plain proposal of the changes. */
@@ -37,6 +41,7 @@ export async function guardedChange(
   changes: readonly Change[],
   isMade: boolean,
   {
+    ifNoRoom,
     isStillWanted = () => true,
     propose = ({ apply }) => components.membership.update((current) => apply(current)),
   }: GuardHooks = {},
@@ -61,19 +66,23 @@ export async function guardedChange(
   const waitsForSync = isMade && !isRepeated && isGuarded(requested, pending, isForced)
   const waitMs = waitsForSync ? options.timings.repairBudgetMs : 0
   const unsynced = gone.length > 0 ? await unsyncedWithout(components, options, gone, waitMs) : []
-  const [conditions, { buckets, hasLowerW }] = await Promise.all([
+  const [conditions, { buckets, hasLowerW }, replies] = await Promise.all([
     pollConditions(components, options, table),
     raisedQuorums.settingsToCount(links.members),
+    ifNoRoom && pollAbsence(components, options, gone, false),
   ])
   const up = table.names.filter((name) => conditions.get(name) !== 'away' || reachability.from(name) === 'others')
   for (const name of table.names) if (others.has(subjectOf(name))) conditions.set(name, 'removed')
 
   const facts = { table, by: membership.proposer, conditions, up, buckets, isForced }
-  const decision = await judge(facts, changes, () => sleep(options.clock, 0))
-  const plan: MemberPlan = { ...decision.plan, unsynced }
-  if (!isMade) return { type: 'ok', plan }
+  const pause = (): Promise<unknown> => sleep(options.clock, 0)
+  const decision = await judge(facts, changes, pause)
+  const lacksRoom = replies ? await shortagesCausedBy({ ...facts, replies }, changes, decision.plan, pause) : []
+  const plan: MemberPlan = { ...decision.plan, unsynced, lacksRoom }
+  if (!isMade) return accepted(plan, [])
 
-  const { refusal } = decision
+  const isTooLarge = ifNoRoom === 'refuse' && lacksRoom.length > 0
+  const refusal = decision.refusal ?? (isTooLarge ? ({ type: 'no-room', lacksRoom } as const) : null)
   const isOutdated = membership.table?.digest !== table.digest || !isStillWanted(plan)
   if (isOutdated || refusal) {
     await withdraw()
@@ -93,7 +102,11 @@ export async function guardedChange(
     await exchangeMemberTables(components, options)
     await withdraw()
   }
-  const warnings = waitsOf(components).map(textOf)
+  return accepted(plan, waitsOf(components).map(textOf))
+}
+
+function accepted(plan: MemberPlan, waits: readonly string[]): MembersOutcome {
+  const warnings = [...roomWarnings(plan.lacksRoom), ...waits]
   return { type: 'ok', plan: warnings.length > 0 ? { ...plan, warnings } : plan }
 }
 

@@ -4,6 +4,8 @@
 import { bucketNameOf } from '../../../core/bucket-generation.ts'
 import { type Finding, finding, type MemberFinding } from '../../../core/findings.ts'
 import { named } from '../../../core/name-list.ts'
+import type { MemberTable } from '../../../core/membership/member-table.ts'
+import { RESOURCES, type Resource } from '../../../core/removal/room.ts'
 import type { MissingFiles } from '../../../dynamo/storage/missing-files.ts'
 import type { AntiEntropy } from '../../../dynamo/repair/anti-entropy.ts'
 import type { CutoverProof } from '../../../dynamo/repair/cutover-proof.ts'
@@ -16,9 +18,9 @@ import { waitsOf } from './waits.ts'
 /** The most buckets for which a member reports the same kind of stall. */
 const BUCKETS_MAX = 8
 
-const LACKS = {
-  disk: { what: 'disk space', advice: 'Free disk space, raise --disk-bytes-max if it is set, or delete data.' },
-  memory: { what: 'memory', advice: 'Raise --memory-bytes-max, delete data, or set values=auto.' },
+const HOW_TO_MAKE_ROOM = {
+  disk: 'Free disk space, restart it with a higher --disk-bytes-max if that is set, or delete data.',
+  memory: 'Restart it with a higher --memory-bytes-max, delete data, or set values=auto.',
 } as const
 
 export function hungDiskOf(member: string): string {
@@ -53,6 +55,16 @@ function fileFindingsOf(member: string, { obstacle, recent, isRewriting }: Missi
   ]
 }
 
+/** The advice, with a leading space, on how to give this node less data in the running change. It may be empty. */
+function wayOutOfChange(table: MemberTable, self: string): string {
+  const { transitions } = table
+  if (transitions.step !== 'streaming') return ''
+  if (!transitions.mayPropose(self)) return ` Or undo its join with "quorate cluster remove ${self}".`
+  // Only a member that has not acknowledged can add a join to this change. Through another, the join would wait for it.
+  if (!transitions.mayExtend(self)) return ''
+  return ` Or start another node with "--join ${table.member(self)?.peerAddress}" and no other address, so that it takes a share in this change.`
+}
+
 export function stallsOf(
   parts: StorageLayer &
     ControlPlane & {
@@ -65,13 +77,9 @@ export function stallsOf(
   const clusterView = clusterViewCache.current()
   if (!clusterView) return []
   const { self, ring } = clusterView
-  const stall = (lacks: keyof typeof LACKS, purpose: string): Finding =>
-    finding('no-space', `${self} has no ${LACKS[lacks].what} ${purpose}.`, LACKS[lacks].advice, [self])
-  const stallOfBucket = (
-    lacks: keyof typeof LACKS,
-    bucket: string,
-    purpose: (name: string) => string,
-  ): MemberFinding => ({
+  const stall = (lacks: Resource, purpose: string, otherwise = ''): Finding =>
+    finding('no-space', `${self} has no ${RESOURCES[lacks]} ${purpose}.`, HOW_TO_MAKE_ROOM[lacks] + otherwise, [self])
+  const stallOfBucket = (lacks: Resource, bucket: string, purpose: (name: string) => string): MemberFinding => ({
     ...stall(lacks, purpose('a bucket')),
     named: { bucket, message: stall(lacks, purpose(bucket)).message },
   })
@@ -90,14 +98,15 @@ export function stallsOf(
   const isAnotherLeaving = clusterViewCache.table?.transitions.leaving.some((member) => member !== self)
   const { exceeded } = storage.status.capacity
   const { shortage } = antiEntropy
+  const wayOut = clusterViewCache.table ? wayOutOfChange(clusterViewCache.table, self) : ''
   const forHints = 'for the hints of a leaving member, which can hold up the membership change'
   if (shortage !== null) {
     const bootstrapWork = ring.pending ? 'the membership change' : 'its rebuild'
     const work = bootstrap.isActive || ring.pending?.isRead ? bootstrapWork : 'repair'
-    stalls.push(stall(shortage, `for the data that it lacks, so ${work} cannot finish`))
+    stalls.push(stall(shortage, `for the data that it lacks, so ${work} cannot finish`, wayOut))
   } else if (isAnotherLeaving && exceeded.disk) stalls.push(stall('disk', forHints))
   else if (isAnotherLeaving && !storage.space.hasMemoryForRepair()) stalls.push(stall('memory', forHints))
   if (ring.pending && exceeded.log)
-    stalls.push(stall('disk', 'for its write-ahead log, so the membership change cannot finish'))
+    stalls.push(stall('disk', 'for its write-ahead log, so the membership change cannot finish', wayOut))
   return [...stalls, ...waitsOf(parts)]
 }

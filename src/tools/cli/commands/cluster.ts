@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import { CommandError, NoAnswerError, UsageError } from '../../command/exit-status.ts'
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../../command/json-object.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
+import { roomWarnings } from '../../../core/removal/room.ts'
 import { unquote } from '../../../support/config/units.ts'
 import type { Goal } from '../admin/change-goal.ts'
 import { noticesOf, printNotices } from '../admin/findings.ts'
@@ -15,6 +16,7 @@ import { askedIn, locateMembers, nameOf, readCluster, warnOfSiblings } from '../
 import type { NodeClient } from '../connection/node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
 import { warnAfterChange } from '../admin/replica-shortage.ts'
+import { checkRoomForLeaves, shortagesOf } from '../admin/room.ts'
 
 export function register(command: Command, io: CommandIo): void {
   const subcommand = (name: string, description: string): Command =>
@@ -71,10 +73,11 @@ export function register(command: Command, io: CommandIo): void {
     })
   subcommand('leave', 'make members (default: all processes of the node at --url) hand over their data and exit')
     .argument('[member...]')
+    .option('--force', DESPITE_ROOM)
     .option('--wait', WAIT)
-    .action((named: readonly string[], _flags: unknown, leave: Command) =>
+    .action((named: readonly string[], { force }: { force?: true }, leave: Command) =>
       withMembers(leave, io, named, async (context) => {
-        await awaitGoal(context, { type: 'leave', members: await requestLeave(context, named) })
+        await awaitGoal(context, { type: 'leave', members: await requestLeave(context, named, force) })
       }),
     )
   subcommand('remove', 'drop dead members without a handover, or undo the join of a new node')
@@ -119,12 +122,14 @@ export function register(command: Command, io: CommandIo): void {
     .argument('<member>')
     .option('--weight <number>', "the member's relative share of the data: twice the weight, twice the data")
     .option('--zone <name>', 'its failure domain, such as a rack; "" for none')
+    .option('--force', DESPITE_ROOM)
     .option('--wait', WAIT)
-    .action(async (member: string, { weight, zone }: { weight?: string; zone?: string }, set: Command) => {
+    .action(async (member: string, given: { weight?: string; zone?: string; force?: true }, set: Command) => {
+      const { weight, zone, force } = given
       if (weight === undefined && zone === undefined) throw new UsageError('nothing to set: --weight or --zone')
       const body = { weight: weight === undefined ? weight : weightOf('weight', weight), zone }
       await withMembers(set, io, [member], async (context) => {
-        await change(context, 'PATCH', memberPath(member), body)
+        await change(context, 'PATCH', memberPath(member), { ...body, force })
         await awaitGoal(context, { type: 'set', member, ...body })
       })
     })
@@ -279,21 +284,33 @@ function withMembers(
   })
 }
 
-/** Returns the names of the members that leave. */
-async function requestLeave(context: Context, named: readonly string[]): Promise<string[]> {
+/** Returns the names of the members that leave. Nodes of releases up to 0.9.0 refuse a request with `force`. */
+async function requestLeave(context: Context, named: readonly string[], force: true | undefined): Promise<string[]> {
   const { command, node, io, cluster } = context
   const flags = nodeFlags(command)
   const members = locateMembers(cluster, flags, node.origin, named)
-  if (members.length === 0) return leavingIn(await change(context, 'POST', LEAVE, undefined), cluster)
+  if (members.length === 0) return leavingIn(await change(context, 'POST', LEAVE, force && { force }), cluster)
+  const names = members.map(({ name }) => name)
+  const planners = [
+    flags,
+    ...members.filter(({ isDown }) => !isDown).map(({ url, tlsName }) => ({ ...flags, url, tlsName })),
+  ]
+  const doAllFit = !force && members.length > 1 && (await checkRoomForLeaves(planners, io, names))
   // The leave request must go to the leaving member itself. All are sent before the wait, so that they form one change.
   for (const { name, url, tlsName, isDown } of members) {
-    await withNode({ ...flags, url, tlsName }, io, (member) =>
-      change({ ...context, node: member }, 'POST', LEAVE, { name }),
-    ).catch((error: unknown) => {
+    await withNode({ ...flags, url, tlsName }, io, async (member) => {
+      try {
+        await change({ ...context, node: member }, 'POST', LEAVE, { name, force })
+      } catch (error) {
+        // A node judges its own leave alone, so it may find no room on a member that is about to leave too.
+        if (!doAllFit || !(error instanceof CommandError) || error.problemCode !== 'no-room') throw error
+        await change({ ...context, node: member, isRoomChecked: true }, 'POST', LEAVE, { name, force: true })
+      }
+    }).catch((error: unknown) => {
       throw error instanceof NoAnswerError ? cannotLeave(name, isDown, error) : error
     })
   }
-  return members.map(({ name }) => name)
+  return names
 }
 
 /**
@@ -310,9 +327,12 @@ function leavingIn(plan: JsonObject, cluster: JsonObject): string[] {
   return stays ? emptied : [nameOf(asked)]
 }
 
-/** Makes or plans a change, prints what it moves, and returns that plan. */
+/**
+ * Makes or plans a change, prints what it moves, and returns that plan. With `isRoomChecked`, the change is part of a
+ * larger one that fits, so its own shortages are not shown.
+ */
 async function change(
-  { command, node, io }: Omit<Context, 'cluster'>,
+  { command, node, io, isRoomChecked = false }: Omit<Context, 'cluster'> & { readonly isRoomChecked?: boolean },
   method: 'POST' | 'PATCH',
   path: string,
   body: unknown,
@@ -320,8 +340,10 @@ async function change(
   const plan = await node.askJson(method, path, 'members', { json: body })
   await present(node, io, plan, showPlan)
   await warnAfterChange(node, io, plan)
-  // The wait prints the warnings that still apply.
-  if (!isAwaited(command)) for (const warning of textsAt(plan, 'warnings')) warn(io, warning)
+  const aboutRoom = roomWarnings(shortagesOf(plan))
+  // The wait prints the other warnings that still apply.
+  const others = isAwaited(command) ? [] : textsAt(plan, 'warnings').filter((text) => !aboutRoom.includes(text))
+  for (const warning of isRoomChecked ? others : [...aboutRoom, ...others]) warn(io, warning)
   return plan
 }
 
@@ -380,6 +402,7 @@ function isAwaited(command: Command): boolean {
 const LEAVE = '/v1/cluster/leave'
 const DONE = 'done: all data has moved'
 const FORCE = 'for a member that is gone for good: accept losing the data that no other member has'
+const DESPITE_ROOM = 'go ahead even if the members have no room for the data'
 const WAIT = 'wait until all data has moved, and show progress'
 
 const HEAD = ['name', 'status', 'clients', 'peers', 'zone', 'weight', 'partitions', 'heard', 'storage', 'version']
