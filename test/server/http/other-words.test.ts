@@ -159,6 +159,44 @@ test.each([
   }
 })
 
+const KEY_ROUTES = Object.entries(paths)
+  .filter(([path]) => /^\/v1\/(kv|batch|transactions|changes)/.test(path))
+  .flatMap(([path, operations]) =>
+    Object.entries(operations).map(([method, { parameters = [] }]) => {
+      const taken = parameters.filter((one) => one.in === 'query').map(({ name }) => name)
+      return [`${method.toUpperCase()} ${path}`, taken] as const
+    }),
+  )
+
+/** The routes that would do something else than their caller means if they ignored the parameter. */
+const MISLEADING: Readonly<Record<string, RegExp>> = {
+  snapshot: /./,
+  sibling: /^(PUT|DELETE) .*\{key\}$|(touch|increment|update)$/,
+  dryRun: /^DELETE .*\{key\}$/,
+  by: /batch|transactions/,
+  resolve: /transactions/,
+}
+
+test.each(KEY_ROUTES)('%s never takes a parameter of another route for another store’s word', async (route, taken) => {
+  const [method, path] = route.split(' ') as ['GET', string]
+  const others = new Set(KEY_ROUTES.flatMap(([, names]) => names)).difference(new Set(taken))
+  const deletesPrefix = route === 'DELETE /v1/kv/{bucket}'
+  for (const name of others) {
+    for (const value of name === 'r' || name === 'w' ? ['', '1', 'quorum', 'all'] : ['1']) {
+      const query = { [name]: value, ...(deletesPrefix && { prefix: 'p' }) }
+      const { statusCode, body, headers } = await app.inject({ method, url: path.replaceAll(/\{\w+\}/g, 'own'), query })
+      expect(body, name).not.toMatch(/choose the consistency|send (the header|\?)/)
+      if (deletesPrefix || MISLEADING[name]?.test(route)) expect(statusCode, name).toBe(400)
+      else expect(headers['ignored-parameters'], body).toBe(name)
+    }
+  }
+})
+
+test('a listing with the quorums of a client’s other requests succeeds', async () => {
+  const { statusCode, headers } = await app.inject('/v1/kv/words?r=quorum&w=quorum')
+  expect([statusCode, headers['ignored-parameters']]).toEqual([200, 'w'])
+})
+
 test.each([
   ['Qourate-W', 'Quorate-W'],
   ['Quorum-W', 'Quorate-W'],

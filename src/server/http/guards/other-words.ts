@@ -48,6 +48,11 @@ interface Vocabulary {
 
 const ALL_OPTIONS: readonly Option<unknown>[] = Object.values(OPTIONS)
 
+/** Never another store's words, even on a route that lacks them: a client may send `?w=` with every request. */
+const OWN_PARAMETERS: ReadonlySet<string> = new Set(
+  ALL_OPTIONS.flatMap(({ parameter }) => parameter ?? []).map(letters),
+)
+
 /** The names that imply an option's value, each with that value. For example, `nx` means `If-None-Match: *`. */
 const VALUES: ReadonlyMap<string, string> = new Map([
   ...['nx', 'ifabsent', 'ifnotexists', 'xx', 'ifexists'].map((word) => [word, '*'] as const),
@@ -68,7 +73,9 @@ export function checkParameters(request: FastifyRequest, reply: FastifyReply): R
     }
     const form = formOfField.get(letters(parameter)) ?? formOfOption.get(wordsOf(parameter))
     if (form !== undefined) return refuse(`send ${form} instead`)
-    if (takesQuorum && asksForQuorum(parameter, String(query[parameter]))) return refuse(CONSISTENCY_ADVICE)
+    const isForeign = !OWN_PARAMETERS.has(letters(parameter))
+    if (takesQuorum && isForeign && asksForQuorum(parameter, String(query[parameter])))
+      return refuse(CONSISTENCY_ADVICE)
     if (parameter !== '' && !isIncidental(parameter) && !(checksN && letters(parameter) === 'n'))
       ignored.push(parameter)
   }
