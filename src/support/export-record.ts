@@ -124,8 +124,20 @@ const LARGE_TEXT_BYTES = 64 * 1024
 /** Null if the value is written in base64. */
 function textOf(bytes: Buffer): string | null {
   if (!isUtf8(bytes)) return null
-  const text = bytes.toString()
-  return bytes.length < LARGE_TEXT_BYTES || Buffer.byteLength(JSON.stringify(text)) < bytes.length * 1.33 ? text : null
+  return bytes.length < LARGE_TEXT_BYTES || quotedBytesOf(bytes) < bytes.length * 1.33 ? bytes.toString() : null
+}
+
+/** The size of each byte of UTF-8 within a JSON string. */
+const ESCAPED_BYTES = Uint8Array.from(
+  { length: 256 },
+  (_, byte) => JSON.stringify(String.fromCharCode(byte)).length - 2,
+)
+
+/** The size of UTF-8 text as a JSON string. Encoding it to find out would put two more copies on the heap. */
+export function quotedBytesOf(text: Uint8Array): number {
+  let bytes = 2
+  for (let at = 0; at < text.length; at++) bytes += ESCAPED_BYTES[text[at] as number] as number
+  return bytes
 }
 
 function headerJson(value: string): string | { readonly base64: string } {

@@ -8,6 +8,11 @@ interface Waiter {
   readonly start: () => void
 }
 
+export interface Reservation extends Disposable {
+  /** Changes the weight at once, even beyond the semaphore's limit. Later callers then wait for longer. */
+  resize(weight: number): void
+}
+
 export class Semaphore {
   readonly #weightMax: number
   readonly #waiting = new Set<Waiter>()
@@ -17,13 +22,18 @@ export class Semaphore {
     this.#weightMax = weightMax
   }
 
+  /** The weight of all reservations. */
+  get weight(): number {
+    return this.#weight
+  }
+
   /** Resolves once there is room for `weight`. Dispose of the result after the work. */
   reserve(weight: number): Promise<Disposable> {
     return new Promise((resolve) => this.#enqueue({ weight, start: () => resolve(this.#take(weight)) }))
   }
 
   /** Like `reserve`, but resolves with null if there was no room within `waitMs`. */
-  reserveWithin(weight: number, waitMs: number, clock: Pick<Clock, 'after'>): Promise<Disposable | null> {
+  reserveWithin(weight: number, waitMs: number, clock: Pick<Clock, 'after'>): Promise<Reservation | null> {
     if (this.#waiting.size === 0 && this.#fits(weight)) return Promise.resolve(this.#take(weight))
     return new Promise((resolve) => {
       const timer = clock.after(waitMs, () => {
@@ -50,14 +60,15 @@ export class Semaphore {
     return this.#weight + weight <= this.#weightMax
   }
 
-  #take(weight: number): Disposable {
+  #take(weight: number): Reservation {
     this.#weight += weight
-    return {
-      [Symbol.dispose]: () => {
-        this.#weight -= weight
-        this.#startWaiting()
-      },
+    let held = weight
+    const resize = (wanted: number): void => {
+      this.#weight += wanted - held
+      held = wanted
+      this.#startWaiting()
     }
+    return { resize, [Symbol.dispose]: () => resize(0) }
   }
 
   #startWaiting(): void {

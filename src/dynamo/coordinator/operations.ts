@@ -525,6 +525,11 @@ export interface ListOptions extends Pick<GetOptions, 'expectConflict' | 'salvag
    * of missing a strict write, and gives the page `deletion`.
    */
   readonly forDeletion?: { readonly w?: Level | undefined }
+  /**
+   * Gets the bytes that the page takes, whenever they change (`listing/page-memory.ts`). If it returns false, the
+   * listing drops replies and ends soon, and the caller must discard the outcome.
+   */
+  readonly resizeRoom?: (bytes: number) => boolean
 }
 
 /**

@@ -17,6 +17,7 @@ import { ListingCursors } from '../../dynamo/coordinator/listing/listing-cursor.
 import type { ListOptions, ListOutcome, SnapshotFailure, SnapshotValue } from '../../dynamo/coordinator/operations.ts'
 import { comparePositions, partitionAt, startOf } from '../../dynamo/coordinator/listing/scan-order.ts'
 import { exportedOf, startingPosition } from '../../dynamo/coordinator/listing/page-bounds.ts'
+import { listedBytes, PageMemory } from '../../dynamo/coordinator/listing/page-memory.ts'
 import type { Memtable } from '../../dynamo/storage/memtable/memtable.ts'
 import { type ExportLine, exportLineOf } from '../../support/export-record.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
@@ -115,6 +116,7 @@ class SnapshotPage {
   readonly #bucket: string
   readonly #deadlineAt: number
   readonly #halfTimeAt: number
+  readonly #memory: PageMemory
   /** The registers of the anchors that were read for this page, by key. */
   readonly #anchors = new Map<string, Register | null>()
   /** The size of the values and of those anchors. */
@@ -132,6 +134,7 @@ class SnapshotPage {
     this.#deadlineAt = deps.clock.monotonic() + timeoutMs
     this.#halfTimeAt = this.#deadlineAt - timeoutMs / 2
     const { holders, view } = plan
+    this.#memory = new PageMemory(plan.options, view.self)
     const selfFirst = holders.toSorted((a, b) => Number(b === view.self) - Number(a === view.self))
     this.#senders = deps.featureLevels.allSupport('pageSenders') ? selfFirst : null
   }
@@ -146,6 +149,7 @@ class SnapshotPage {
       const lastPartition = Math.min(partitionAt(this.position, partitions) + span, endPartition) - 1
       // Deleted keys take up room in replies, so each round asks for more of them.
       const limit = Math.min(Math.max(options.limit - this.entries.length, 2 * examined), RECORDS_MAX)
+      this.#memory.beginRound()
       const replies = await this.#askAll({
         type: 'snapshot-scan',
         nonce: id.nonce,
@@ -229,6 +233,7 @@ class SnapshotPage {
       const bytes = newestByKey(replies).get(anchor)?.register ?? null
       this.#anchors.set(anchor, bytes && decodeRegister(bytes))
       this.#bytes += bytes?.length ?? 0
+      this.#memory.keep(listedBytes(anchor, bytes?.length))
     }
     this.#addCell(candidate, resolvedCell(candidate.key, register, this.#anchors.get(anchor) ?? null))
     return this.#isLate ? END_OF_PAGE : null
@@ -240,6 +245,7 @@ class SnapshotPage {
     const { value, revision } = afterExpiry(cell, this.#plan.id.takenAtMs)
     if (value === null) return
     this.#bytes += value.content.bytes.length
+    this.#memory.keep(listedBytes(key, value.content.bytes.length))
     const versions = [versionOf(value, value.content)]
     this.entries.push(this.position)
     if (this.#plan.options.lines === undefined) this.found.push({ versions, etag: etagOf(value), revision })
@@ -260,13 +266,21 @@ class SnapshotPage {
     const { clock, ask } = this.#deps
     const { holders } = this.#plan
     const budgetMs = Math.max(1, this.#deadlineAt - clock.monotonic())
-    const answers = await Promise.all(holders.map((holder) => ask(holder, this.#requestFor(holder, request), budgetMs)))
+    const awaited = new Set(holders)
+    const replyOf = async (holder: string): Promise<MarkedRecords | null> => {
+      const answer = await ask(holder, this.#requestFor(holder, request), budgetMs)
+      const reply = 'records' in answer ? answer : null
+      awaited.delete(holder)
+      if (reply !== null) this.#memory.addReply(sizeOf(reply))
+      return this.#memory.reserve([...awaited]) ? reply : null
+    }
+    const answers = this.#memory.reserve(holders) ? await Promise.all(holders.map(replyOf)) : holders.map(() => null)
     const replies: MarkedRecords[] = []
     const silent: string[] = []
     const ends: { readonly cause: EndCause; readonly member: string }[] = []
     for (const [at, answer] of answers.entries()) {
       const member = holders[at] as string
-      if (!('records' in answer)) silent.push(member)
+      if (answer === null) silent.push(member)
       else if (answer.ended !== null) ends.push({ cause: answer.ended, member })
       else if (!answer.isCovered) return { type: 'bad-snapshot', cause: 'other-bucket' }
       else replies.push(answer)
@@ -276,6 +290,10 @@ class SnapshotPage {
     if (end !== undefined) return { type: 'snapshot-expired', ...end }
     return silent.length > 0 ? { type: 'holders-unreachable', members: silent } : replies
   }
+}
+
+function sizeOf({ records }: MarkedRecords): number {
+  return records.reduce((sum, { key, register }) => sum + listedBytes(key, register?.length), 0)
 }
 
 function isLeftOut({ register }: Pick<MarkedRecord, 'register'>): boolean {

@@ -86,10 +86,12 @@ export const SIBLING_LISTING_BYTES_MAX: number = 1024 * 1024
 
 /** The encoded items of a page with values, in bytes. The first item may exceed it. */
 export const PAGE_BYTES_MAX: number = 4 * 1024 * 1024
-/**
- * The combined size of all listing pages that are being built, in bytes. Each counts with the size that it may reach.
- */
-export const BUILDING_BYTES_MAX: number = 16 * 1024 * 1024
+/** The combined size of the listing pages that are being built, in bytes, beyond which a new page waits. */
+export const BUILDING_BYTES_MAX: number = 32 * 1024 * 1024
+/** The combined size of those pages beyond which one that outgrows its room is refused. */
+export const GROWN_PAGES_BYTES_MAX: number = 128 * 1024 * 1024
+/** The least that such a page counts with, which covers its requests to the replicas. */
+export const PAGE_ROOM_BYTES_MIN: number = 64 * 1024
 /** The combined size of the siblings in one item, in bytes. It holds a value of the largest configurable size. */
 export const ITEM_VALUE_BYTES_MAX: number = 16 * 1024 * 1024
 

@@ -393,6 +393,7 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
   if (request.cursorPerKey === true) options.cursorPerKey = true
   if (request.salvage === true) options.salvage = true
   if (request.forDeletion !== undefined) options.forDeletion = request.forDeletion
+  if (request.resizeRoom !== undefined) options.resizeRoom = request.resizeRoom
   if (request.lines !== undefined) {
     if (order !== undefined || request.salvage === true) return NOT_WITH_LINES
     options.lines = request.lines

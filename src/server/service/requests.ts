@@ -195,7 +195,7 @@ export interface TransactRequest
   readonly commitMs?: number
 }
 
-export interface ListRequest extends BucketRequest, Pick<ListOptions, 'forDeletion' | 'lines'> {
+export interface ListRequest extends BucketRequest, Pick<ListOptions, 'forDeletion' | 'lines' | 'resizeRoom'> {
   /** See `ListOptions`. Below `LIST_OFFSETS`. */
   readonly fromOffset?: number | undefined
   /** See `ListOptions`. */

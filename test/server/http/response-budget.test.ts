@@ -78,20 +78,20 @@ test('a report without room is refused, and values are still served', async () =
   expect((await ask('/v1/kv/b/medium')).status).toBe(200)
 })
 
-test('only a few pages of lines are built at once', async () => {
+test('only a few pages of lines are built at once while their size is unknown', async () => {
   const { node, ask } = await start({})
   const { list } = node.coordinator
-  let [building, most] = [0, 0]
+  let building = 0
   const gate = Promise.withResolvers<void>()
   vi.spyOn(node.coordinator, 'list').mockImplementation(async (options) => {
-    most = Math.max(most, ++building)
+    building++
     await gate.promise
-    return list(options).finally(() => building--)
+    return list(options)
   })
   const pages = Array.from({ length: 12 }, () => ask('/v1/kv/empty?lines=true&timeout=60s'))
   await expect.poll(() => building, SOON).toBe(BUILDING_BYTES_MAX / PAGE_BYTES_MAX)
   await ask('/v1/kv/b/small')
+  expect(building).toBe(BUILDING_BYTES_MAX / PAGE_BYTES_MAX)
   gate.resolve()
   for (const { status } of await Promise.all(pages)) expect(status).toBe(200)
-  expect(most).toBe(BUILDING_BYTES_MAX / PAGE_BYTES_MAX)
 })

@@ -29,6 +29,7 @@ import { heldInCache, salvage } from '../salvage.ts'
 import { partitionAt } from './scan-order.ts'
 import type { Candidate } from './candidates.ts'
 import { exportedOf, startingPosition } from './page-bounds.ts'
+import { listedBytes, PageMemory } from './page-memory.ts'
 import { type ScanDeps, type Scanned, type ScanPlan, ScanRound, type ScanScope } from './scan-round.ts'
 import { recordsPerPartition, spanToCount, spanToList } from './scan-span.ts'
 
@@ -100,6 +101,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
     halfTimeAt: deps.clock.monotonic() + options.timeoutMs / 2,
     slow: new Set(),
     faults: new Map(),
+    memory: new PageMemory(options, view.self),
   }
   const listing = new Listing(deps, plan, options, after)
   // Until the bucket's settings are finalized, the placement of its keys is unknown.
@@ -318,7 +320,10 @@ class Listing {
         if (this.#room === 0) return { type: 'page-full' }
         if (liveness[at] === 'unknown') return noQuorum(candidate, this.#plan.required - 1)
         if (liveness[at] === 'valueless') this.valueless.add(candidate.key)
-        if (liveness[at] !== 'absent') this.keys.push(candidate)
+        if (liveness[at] !== 'absent') {
+          this.keys.push(candidate)
+          this.#plan.memory.keep(listedBytes(candidate.key, candidate.line?.text.length))
+        }
         this.#lineChars += candidate.line?.text.length ?? 0
         this.position = candidate
       }

@@ -27,6 +27,7 @@ import { labelOf } from '../replicas/forwarding.ts'
 import { failWith, isStale, type RequestFailure } from '../replicas/replica-answers.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import { type Candidate, Candidates } from './candidates.ts'
+import { listedBytes, type PageMemory } from './page-memory.ts'
 import { comparePositions, isValidReply, keyOrder, type Order, partitionAt, startOf } from './scan-order.ts'
 
 export interface ScanDeps {
@@ -52,6 +53,7 @@ export interface ScanPlan {
   readonly slow: Set<string>
   /** The members whose answers were of no use, with the reason, in case the listing fails. */
   readonly faults: Map<string, string>
+  readonly memory: PageMemory
 }
 
 /** What one round reads. */
@@ -201,6 +203,7 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
   }
 
   protected start(): void {
+    this.#plan.memory.beginRound()
     const untilHalfTimeMs = Math.max(0, this.#plan.halfTimeAt - this.fanOut.clock.monotonic())
     this.after(untilHalfTimeMs, () => {
       this.#keysEnough = 1
@@ -232,6 +235,7 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
     this.#countAnswer(ask, reply)
     if (reply === null) return void this.#plan.faults.set(member, answer.type === 'scan' ? 'failed' : labelOf(answer))
     if (reply.bootstrapping.length > 0) this.#plan.faults.set(member, 'filling')
+    this.#plan.memory.addReply(reply.keys.reduce((sum, { key, line }) => sum + listedBytes(key, line?.text.length), 0))
     this.#found.merge(reply.keys, (key) => this.#tallies[partitionAt(key, partitions) - this.#firstPartition])
     this.#mergeCounts(reply)
     if (reply.end) this.#stopAt(reply.end)
@@ -287,6 +291,7 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
     // A request may fail synchronously, and another replica is then needed at once.
     let mayNeedMore = true
     while (mayNeedMore && !this.#isExpired) mayNeedMore = this.#askMore()
+    if (!this.#plan.memory.reserve([...this.#openAsks.values()])) this.expire()
     const at = this.#tallies.findIndex(({ answered, open }) => answered < required && (!isSalvage || open > 0))
     const withoutQuorum = this.#tallies[at]
     if (withoutQuorum === undefined) this.#evaluateWithAllQuorums()

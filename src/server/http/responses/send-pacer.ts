@@ -8,7 +8,7 @@ const TURN_BYTES = 2 << 20
 export class SendPacer {
   readonly #waiting: { readonly bytes: number; readonly start: () => void }[] = []
 
-  /** Resolves when a body of this size may be written. Null for a small one, which need not wait. */
+  /** Resolves when a body of this size may be built or written. Null for a small one, which need not wait. */
   turnFor(bytes: number): Promise<void> | null {
     if (bytes <= SMALL_BODY_BYTES) return null
     if (this.#waiting.length === 0) setImmediate(this.#nextTurn)

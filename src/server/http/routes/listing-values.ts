@@ -20,6 +20,8 @@ export interface ListingValuesDeps {
   readonly scheduler: BatchScheduler
   /** Takes bytes from the node's budget for unsent responses. */
   readonly reserve: (bytes: number) => boolean
+  /** Gets the size that the page's values are expected to reach. If it returns false, the page ends early. */
+  readonly expect: (bytes: number) => boolean
 }
 
 /** An encoded item, `gone` if the key has lost its value since it was listed, or why it could not be read. */
@@ -74,7 +76,7 @@ function encodeFound(
 
 /** Reads and encodes the keys' values. A key that was not read, because the page ends before it, has no entry. */
 async function readAll(
-  { service, scheduler, reserve }: ListingValuesDeps,
+  { service, scheduler, reserve, expect }: ListingValuesDeps,
   request: ListRequest,
   keys: readonly string[],
   beganAtMs: number,
@@ -82,10 +84,11 @@ async function readAll(
   const { principal, caller, bucket, r, trace, expectConflict, timeoutMs = OPERATION_TIMEOUT_MS } = request
   const reads: (Read | undefined)[] = []
   let bytesRead = 0
-  let hasFailed = false
+  let itemsRead = 0
+  let isCut = false
   const run = async ({ key, index }: { readonly key: string; readonly index: number }): Promise<void> => {
     const leftMs = beganAtMs + timeoutMs - performance.now()
-    if (index > 0 && (hasFailed || bytesRead >= PAGE_BYTES_MAX || leftMs <= 0)) return
+    if (index > 0 && (isCut || bytesRead >= PAGE_BYTES_MAX || leftMs <= 0)) return
     // Listing the keys may have used up the time, and the page must still make progress.
     const readMs = Math.ceil(Math.max(leftMs, timeoutMs / 4))
     // The read is not sloppy: a fallback might report that the key has no value, and the key would be skipped.
@@ -104,8 +107,10 @@ async function readAll(
     }
     let read = itemOf(bucket, key, await service.call('get', options))
     if (Buffer.isBuffer(read) && !reserve(read.length)) read = NO_ROOM
-    if (Buffer.isBuffer(read)) bytesRead += read.length
-    else if (read !== 'gone') hasFailed = true
+    if (Buffer.isBuffer(read)) {
+      bytesRead += read.length
+      if (!expect(Math.min(PAGE_BYTES_MAX, Math.ceil(bytesRead / ++itemsRead) * keys.length))) isCut = true
+    } else if (read !== 'gone') isCut = true
     reads[index] = read
   }
   const chains = keys.map((key, index) => [{ key, index }])

@@ -1,24 +1,25 @@
 // GET /v1/kv/{bucket}: one page of a bucket's keys, with or without their values.
 
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyReply } from 'fastify'
 import { Type } from 'typebox'
 import type { Shape } from '../../../support/schemas/parts.ts'
 import { PAGE_OF_LINES_KEYS_MAX, PAGE_OF_LINES_TYPE } from '../../../support/export-record.ts'
-import { Semaphore } from '../../../support/semaphore.ts'
 import { KEY_BYTES_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
 import type { KvService } from '../../service/kv-service.ts'
+import type { ListRequest } from '../../service/requests.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import type { LowPriorityBatches } from '../batch/low-priority.ts'
 import type { BodyBudget } from '../requests/body-budget.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { NO_ROOM, problemOfListing, refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
 import { callerOf } from '../connections/incoming-request.ts'
-import { BUILDING_BYTES_MAX, PAGE_BYTES_MAX, SMALL_BODY_BYTES } from '../limits.ts'
+import { PAGE_BYTES_MAX, SMALL_BODY_BYTES } from '../limits.ts'
 import { jsonLine, jsonRoutes } from './json-routes.ts'
 import { LINES_CONTENT, pageOfLines } from './listing-lines.ts'
+import { type PageRoom, PageRooms } from './listing-rooms.ts'
 import { flagsOf, pageWithValues } from './listing-values.ts'
 import { OPTIONS, schemasOf } from '../options.ts'
-import { refusalOf, sendProblem } from '../errors/problems.ts'
+import { type Problem, refusalOf, sendProblem } from '../errors/problems.ts'
 import { readFlag, readLevel, readOption, readTrace } from '../requests/request-headers.ts'
 import { BucketPath, ListQuery, PageJson } from '../openapi/schemas.ts'
 
@@ -30,21 +31,12 @@ export interface ListingRouteDeps {
   readonly lowPriority: LowPriorityBatches
 }
 
-const TIMERS = {
-  after(delayMs: number, callback: () => void) {
-    const timer = setTimeout(callback, delayMs)
-    return { cancel: () => clearTimeout(timer) }
-  },
-}
-
 const PAGE_DOC = jsonDoc('One page of keys.', PageJson)
 
-export function listingRoute(
-  app: FastifyInstance,
-  { service, responses, scheduler, lowPriority }: ListingRouteDeps,
-): void {
+export function listingRoute(app: FastifyInstance, deps: ListingRouteDeps): void {
+  const { service, responses, lowPriority } = deps
   const route = jsonRoutes(app, 'keys')
-  const building = new Semaphore(BUILDING_BYTES_MAX)
+  const rooms = new PageRooms()
   route<{ Params: { readonly bucket: string }; Querystring: Shape<typeof ListQuery> }>('GET', '/v1/kv/:bucket', {
     permission: 'read',
     summary: 'Lists keys',
@@ -92,7 +84,6 @@ export function listingRoute(
         order,
         start,
         end,
-        limit,
         cursor,
         snapshot,
         r,
@@ -103,30 +94,53 @@ export function listingRoute(
         ...(withLines && { lines: { from: fromPartition, to: toPartition } }),
         salvage: readFlag('salvage', query.salvage, 'bad-query'),
       }
-      // The page's size is known only afterwards, so it first waits for room for the size that it may reach.
-      const bytes = withLines || withValues ? PAGE_BYTES_MAX : Math.min(limit, LIST_LIMIT_MAX) * KEY_BYTES_MAX
-      using room = await building.reserveWithin(bytes, (timeoutMs ?? OPERATION_TIMEOUT_MS) / 2, TIMERS)
-      if (room === null || reply.raw.destroyed || !responses.fits(withLines ? bytes : 0)) throw NO_ROOM
-      const outcome = await (withLines && listing.caller?.hasLowPriority
-        ? lowPriority.page(limit, (keys) => service.call('list', { ...listing, limit: keys }))
-        : service.call('list', listing))
-      if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
-      if (outcome.type !== 'page')
-        return sendProblem(reply, problemOfListing(outcome, bucket, !withLines && !listing.salvage))
-      if (outcome.exported !== undefined) {
-        const body = pageOfLines(outcome, outcome.exported)
-        if (!responses.openFor(reply.raw)(body.length)) throw NO_ROOM
-        return reply.header('cache-control', 'no-store').header('content-type', PAGE_OF_LINES_TYPE).send(body)
+      const build = async (keysMax: number): Promise<Page> => {
+        // The values of any other page are read after its keys, and take their room from the budget for responses.
+        const comesWithValues = withLines || snapshot !== undefined
+        const bytes = comesWithValues ? PAGE_BYTES_MAX : Math.min(keysMax, LIST_LIMIT_MAX) * KEY_BYTES_MAX
+        using room = await rooms.reserve(bytes, (timeoutMs ?? OPERATION_TIMEOUT_MS) / 2)
+        if (room === null || reply.raw.destroyed || !responses.fits(withLines ? bytes : 0)) throw NO_ROOM
+        return await buildPage(deps, { ...listing, limit: keysMax }, room, reply)
       }
-      if (!withValues) {
-        const body = jsonLine({ keys: outcome.keys, cursor: outcome.cursor, more: outcome.more, ...flagsOf(outcome) })
-        if (body.length > SMALL_BODY_BYTES && !responses.openFor(reply.raw)(body.length)) throw NO_ROOM
-        return reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(body)
-      }
-      const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
-      const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)
-      if (!Buffer.isBuffer(page)) throw refusalOf(page)
-      return reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(page)
+      const page = await (withLines && listing.caller?.hasLowPriority ? lowPriority.page(limit, build) : build(limit))
+      if (!Buffer.isBuffer(page)) return sendProblem(reply, page)
+      const type = withLines ? PAGE_OF_LINES_TYPE : 'application/json'
+      return reply.header('cache-control', 'no-store').header('content-type', type).send(page)
     },
   })
+}
+
+/** The body of a page, or why its keys could not be listed. */
+type Page = Buffer | Problem
+
+/**
+ * Lists and encodes a page. This is apart from the functions that wait for room, because V8 moves their frames to the
+ * old generation meanwhile. Whatever such a frame has referred to stays in memory until the next major collection.
+ */
+async function buildPage(
+  { service, responses, scheduler }: ListingRouteDeps,
+  listing: ListRequest,
+  room: PageRoom,
+  reply: FastifyReply,
+): Promise<Page> {
+  const outcome = await service.call('list', { ...listing, resizeRoom: (bytes) => room.resize(bytes) })
+  if (room.isRefused) throw NO_ROOM
+  if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
+  if (outcome.type !== 'page') return problemOfListing(outcome, listing.bucket, !listing.lines && !listing.salvage)
+  const reserve = responses.openFor(reply.raw)
+  if (outcome.exported !== undefined) {
+    const body = pageOfLines(outcome, outcome.exported)
+    if (!reserve(body.length)) throw NO_ROOM
+    return body
+  }
+  if (!listing.cursorPerKey) {
+    const body = jsonLine({ keys: outcome.keys, cursor: outcome.cursor, more: outcome.more, ...flagsOf(outcome) })
+    if (body.length > SMALL_BODY_BYTES && !reserve(body.length)) throw NO_ROOM
+    return body
+  }
+  const keysBytes = room.bytes
+  const expect = (bytes: number): boolean => room.resize(keysBytes + bytes)
+  const page = await pageWithValues({ service, scheduler, reserve, expect }, listing, outcome, reply.request.routedAtMs)
+  if (!Buffer.isBuffer(page)) throw refusalOf(page)
+  return page
 }
