@@ -36,6 +36,8 @@ const KINDS = {
   'join-refused': { severity: 'warning', isInWarnings: true },
   'member-cloned': { severity: 'warning', isInWarnings: true },
   'shared-host': { severity: 'warning', isInWarnings: true },
+  'too-few-members': { severity: 'warning', isInWarnings: false },
+  'doubtful-zones': { severity: 'warning', isInWarnings: false },
   'single-copy': { severity: 'warning', isInWarnings: true },
   'history-limit': { severity: 'warning', isInWarnings: true },
   experiment: { severity: 'warning', isInWarnings: true },

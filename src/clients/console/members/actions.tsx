@@ -86,7 +86,7 @@ export function Progress({ polled, member }: { polled: Polled; member?: string }
       <Card title="Progress">
         {awaited.map((one) => (
           <Notice tone="info">
-            {one.member} will be replaced once {one.with} joins. Start it with the settings of the other nodes and{' '}
+            {one.member} will be replaced once {one.with} joins. Start it with the settings of {one.member} and{' '}
             <code>{`--name ${one.with} --join ${shellWord(contact?.peerAddress ?? 'HOST')}`}</code>.
           </Notice>
         ))}

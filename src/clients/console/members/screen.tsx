@@ -59,9 +59,11 @@ export function MembersScreen({ polled, identity }: { polled: Polled; identity: 
             : 'Changing the members needs a token with the admin scope.'}
         </p>
       </header>
-      {findingsWith(polled, 'removal-scheduled', 'removal-blocked').map(({ tone, what, advice }) => (
-        <Notice tone={tone}>{`${what} ${advice}`}</Notice>
-      ))}
+      {findingsWith(polled, 'removal-scheduled', 'removal-blocked', 'too-few-members', 'doubtful-zones').map(
+        ({ tone, what, advice }) => (
+          <Notice tone={tone}>{`${what} ${advice}`}</Notice>
+        ),
+      )}
       <Progress polled={polled} />
       <section class="card">
         <Table label="Members" head={head}>
@@ -73,7 +75,8 @@ export function MembersScreen({ polled, identity }: { polled: Polled; identity: 
           <Card title="Add a member">
             <p class="note">
               Start a node with <code>quorate start --join {shellWord(contact?.peerAddress ?? 'HOST')}</code>, or any
-              member’s peer address. It appears here and receives its share of the data.
+              member’s peer address. If the members have zones, add its <code>--zone</code>. It appears here and
+              receives its share of the data.
             </p>
           </Card>
           <Card title="Leave">

@@ -87,6 +87,23 @@ export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number, 
   }
 }
 
+/**
+ * The replication factors of the buckets that are configured or have records here. In a ring with fewer members than
+ * the default n, every member has the records of all unconfigured buckets.
+ */
+export function factorsInUse({ storage, buckets, membership }: BucketListingDeps): number[] {
+  const factors = new Set(buckets.distinctSettings.map(({ n }) => n))
+  const { n } = bucketDefaults(membership)
+  if (!factors.has(n) && storage.memtable.buckets().some((name) => isUnconfigured(buckets, name))) factors.add(n)
+  return [...factors]
+}
+
+/** Like `factorsInUse`, but a cluster without buckets is judged by the default n. */
+export function factorsToPlanFor(deps: BucketListingDeps): number[] {
+  const factors = factorsInUse(deps)
+  return factors.length > 0 ? factors : [bucketDefaults(deps.membership).n]
+}
+
 /** Whether the stored name belongs to an unconfigured bucket. It is false for what remains of a deleted bucket. */
 function isUnconfigured(buckets: ControlPlane['buckets'], stored: string): boolean {
   const { bucket, generation } = parseStoredName(stored)

@@ -5,7 +5,8 @@ import { type Finding, finding } from '../../../core/findings.ts'
 import { named, subject } from '../../../core/name-list.ts'
 import type { Removal } from '../../../support/schemas/status.ts'
 import type { ClusterState } from '../api.ts'
-import { removalByHttp } from './waits.ts'
+import { removalByHttp } from './dead-members.ts'
+import { andItsZone } from './ring-members.ts'
 
 const FOLLOW = 'Follow the progress with "quorate cluster --wait" or GET /v1/transfers.'
 
@@ -39,7 +40,7 @@ export function* changeFindings(state: ClusterState): Generator<Finding> {
     yield finding(
       'replacement-pending',
       `${member} will be replaced once ${replacement} joins.`,
-      `Start ${replacement} with --join, or withdraw the request with "quorate cluster cancel ${member}" or DELETE /v1/cluster/members/${member}/replace.`,
+      `Start ${replacement} with --join${andItsZone(members)}, or withdraw the request with "quorate cluster cancel ${member}" or DELETE /v1/cluster/members/${member}/replace.`,
       [member],
     )
   }

@@ -7,11 +7,15 @@ import { type Finding, type MayName, warningsOf, worstFirst } from '../../../cor
 import type { ClusterStatus } from '../../../support/schemas/status.ts'
 import type { ClusterState } from '../api.ts'
 import type { Components } from '../components.ts'
+import { factorsInUse, factorsToPlanFor } from './bucket-listing.ts'
 import { changeFindings } from './change-findings.ts'
+import { adviceOnDead } from './dead-members.ts'
+import { doubtfulZones } from './doubtful-zones.ts'
 import { historyFindings } from './history-limits.ts'
 import { lossReport } from './losses.ts'
 import { memberFindings } from './member-findings.ts'
 import { singleCopyFindings } from './single-copies.ts'
+import { tooFewMembers } from './too-few-members.ts'
 import { isConnecting } from './waits.ts'
 
 /** `stalls` are the findings that the members have reported, already limited to what `mayName` allows. */
@@ -30,11 +34,14 @@ export function healthOf(
       ring,
       factors: buckets.replicationFactors,
       isConnecting: (name) => isConnecting(components, name),
+      adviceOnDead: (dead, force) => adviceOnDead(components, dead, force),
     }),
     ...changeFindings(state),
     ...losses.map(({ finding }) => finding),
     ...buckets.unknownModes.findings(mayName),
     ...components.sharedHosts().findings,
+    ...tooFewMembers(state, { configured: buckets.configured, factors: factorsInUse(components) }, mayName),
+    ...doubtfulZones(state, factorsToPlanFor(components)),
     ...singleCopyFindings(state.members, buckets.configured, mayName),
     ...historyFindings(components, mayName),
     ...experiments.findings,

@@ -10,7 +10,7 @@ import type { Ring } from '../../../core/ring/ring.ts'
 import type { MemberStatus } from '../../../support/schemas/status.ts'
 import type { ClusterState } from '../api.ts'
 import { beingRemoved } from './change-findings.ts'
-import { adviceOnDead } from './waits.ts'
+import type { Force } from './dead-members.ts'
 
 interface View {
   readonly self: string
@@ -18,6 +18,7 @@ interface View {
   /** The replication factors in use. */
   readonly factors: readonly number[]
   readonly isConnecting: (member: string) => boolean
+  readonly adviceOnDead: (dead: readonly string[], force: Force) => string
 }
 
 /** The partitions of one replication factor that have no majority, and the unreachable replicas of those. */
@@ -58,7 +59,7 @@ export function* memberFindings(state: ClusterState, view: View): Generator<Find
     yield finding(
       'member-unreachable',
       `${subject(spared, 'is', 'are')} unreachable${quorums}.`,
-      adviceIfConnecting(view, spared) ?? adviceOnDead(spared, 'no'),
+      adviceIfConnecting(view, spared) ?? view.adviceOnDead(spared, 'no'),
       spared,
     )
   }
@@ -121,7 +122,7 @@ function quorumAdvice(
     2 * down.length >= memberCount
       ? `${view.self} may be the one that is cut off, so ask another member too before you remove any. `
       : ''
-  return adviceIfConnecting(view, down) ?? `${doubt}${adviceOnDead(down, 'maybe')}`
+  return adviceIfConnecting(view, down) ?? `${doubt}${view.adviceOnDead(down, 'maybe')}`
 }
 
 /**

@@ -13,6 +13,7 @@ import { HUNG_AFTER_MS, type WriteObstacle } from '../../../support/ports/disk.t
 import type { ControlPlane } from '../control-plane.ts'
 import type { NodeOptions } from '../options.ts'
 import type { StorageLayer } from '../storage-layer.ts'
+import { andItsZone } from './ring-members.ts'
 import { waitsOf } from './waits.ts'
 
 /** The most buckets for which a member reports the same kind of stall. */
@@ -62,7 +63,8 @@ function wayOutOfChange(table: MemberTable, self: string): string {
   if (!transitions.mayPropose(self)) return ` Or undo its join with "quorate cluster remove ${self}".`
   // Only a member that has not acknowledged can add a join to this change. Through another, the join would wait for it.
   if (!transitions.mayExtend(self)) return ''
-  return ` Or start another node with "--join ${table.member(self)?.peerAddress}" and no other address, so that it takes a share in this change.`
+  const options = `"--join ${table.member(self)?.peerAddress}"${andItsZone(transitions.next.ringMembers)}`
+  return ` Or start another node with ${options}. Give it no other address, so that it takes a share in this change.`
 }
 
 export function stallsOf(

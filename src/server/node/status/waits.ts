@@ -7,13 +7,7 @@ import { pendingRemovals } from '../../../core/removal/replacements.ts'
 import type { CutoverProof } from '../../../dynamo/repair/cutover-proof.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
-
-/** The words that follow the `remove` command in the advice, by whether the removal needs `--force`. */
-const FORCE = {
-  no: '',
-  yes: ' with --force, which loses the writes that no other member has',
-  maybe: ', which may need --force and then loses the writes that no other member has',
-} as const
+import { adviceOnDead, type Force, removalByHttp } from './dead-members.ts'
 
 interface Work {
   readonly code: FindingCode
@@ -29,7 +23,7 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverP
   if (self === undefined || !clusterViewCache.table) return []
   const { step, participants, waitingFor, changes } = clusterViewCache.table.transitions
   const removals = pendingRemovals(clusterViewCache.table)
-  const wait = (work: Work, members: readonly string[], force: keyof typeof FORCE): Finding[] => {
+  const wait = (work: Work, members: readonly string[], force: Force): Finding[] => {
     const away = members.filter((name) => name !== self && !links.reachable(name) && !isConnecting(parts, name))
     const dead = away.filter((name) => reachability.from(name) !== 'others')
     if (away.length === 0) return []
@@ -39,7 +33,7 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverP
         finding(work.code, message, 'Repair the network between them.', [...new Set([self, ...away, ...work.members])]),
       ]
     }
-    const advice = adviceOnDead(dead, force)
+    const advice = adviceOnDead(parts, dead, force)
     return [
       finding(work.code, `${work.name} is waiting for ${named(dead)}.`, advice, [
         ...new Set([...dead, ...work.members]),
@@ -79,18 +73,6 @@ export function isConnecting(
   name: string,
 ): boolean {
   return links.lastHeardAt(name) === null && reachability.isNew(name)
-}
-
-export function adviceOnDead(dead: readonly string[], force: keyof typeof FORCE): string {
-  const [them, one, member] = dead.length === 1 ? ['it', 'it', dead.join()] : ['them', 'one', '<member>']
-  const removal = `If ${one} is gone for good, run "quorate cluster remove ${member}"${FORCE[force]}.`
-  return `Start ${them} or repair the network. ${removal} ${removalByHttp(member, force !== 'no')}`
-}
-
-/** The sentence that follows the advice to run "quorate cluster remove". */
-export function removalByHttp(member: string, mentionsForce: boolean): string {
-  const body = mentionsForce ? ', with the body {"force":true} for --force' : ''
-  return `Over HTTP, send POST /v1/cluster/members/${member}/remove${body}.`
 }
 
 function describeConflict(member: string): Finding {

@@ -1,0 +1,43 @@
+// Finds a ring with fewer members than a bucket's n. Such a bucket has one replica on each member, so it survives fewer
+// failures than it was configured for.
+//
+// This finding and those of `doubtful-zones.ts` follow from what every member knows, so no member sends them to another.
+// A member of release 0.9.0 would copy their unknown codes into `warnings`.
+
+import { type Finding, finding, type MayName } from '../../../core/findings.ts'
+import type { BucketTable } from '../../../core/membership/bucket-entries.ts'
+import { named } from '../../../core/name-list.ts'
+import type { ClusterState } from '../api.ts'
+import { howToJoin, stayingIn } from './ring-members.ts'
+
+export interface BucketsInUse {
+  readonly configured: BucketTable
+  /** The replication factors of the buckets that are configured or hold keys. */
+  readonly factors: readonly number[]
+}
+
+/** The finding is the same for every reader, except that it names only the buckets that `mayName` allows. */
+export function tooFewMembers(state: ClusterState, { configured, factors }: BucketsInUse, mayName: MayName): Finding[] {
+  const size = state.members.length - (state.change?.joining.length ?? 0)
+  const staying = stayingIn(state)
+  const n = Math.max(0, ...factors)
+  if (size < 2 || size >= n || staying.length >= n) return []
+  const names = [...configured]
+    .filter(([name, { settings }]) => settings.n === n && mayName(name))
+    .map(([name]) => JSON.stringify(name))
+  const which = names.length > 0 ? named(names.sort()) : 'some buckets'
+  const missing = n - staying.length
+  return [
+    finding(
+      'too-few-members',
+      `The cluster has ${size} members, fewer than the n=${n} of ${which}. Each such key has only ${size} replicas, so a quorum survives ${failuresSurvived(size)}.`,
+      `Start ${missing === 1 ? 'another node' : `${missing} more nodes`} with ${howToJoin(staying)}.`,
+    ),
+  ]
+}
+
+function failuresSurvived(replicas: number): string {
+  const failures = Math.floor((replicas - 1) / 2)
+  if (failures === 0) return 'no failure'
+  return failures === 1 ? '1 failure' : `${failures} failures`
+}
