@@ -2,7 +2,11 @@
 #
 # Objectives over 30 days: 99.9% of key requests get a status other than 5xx, and 99% are answered within 100 ms. The burn-rate alerts use a
 # long and a short window together (The Site Reliability Workbook, chapter 5). The long one ignores brief spikes; the short one ends the
-# alert soon after the problem ends. Each operation of a batch counts as a request for the first objective.
+# alert soon after the problem ends. An alert also needs 10 bad requests in its long window, because with little traffic a single one
+# exceeds any ratio.
+#
+# A transaction counts as a request, and so does each operation of a batch, and a batch that fails as a whole. A batch's duration grows with
+# its size, so its operations are timed instead, except in large batches and those of low priority.
 #
 # A Redis command on keys counts for both. It is slow from 250 ms on, because a node holds a repeated `SET NX` for 100 ms on purpose.
 
@@ -11,110 +15,182 @@ groups:
     rules:
       - record: quorate:failed:ratio_rate5m
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[5m])
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[5m])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[5m])
             or rate(quorate_batch_operations_total{class="5xx"}[5m])
             or rate(quorate_redis_command_duration_seconds_count{result="failed"}[5m])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[5m])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[5m])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[5m])
             or rate(quorate_batch_operations_total[5m])
             or rate(quorate_redis_command_duration_seconds_count[5m]))
       - record: quorate:failed:ratio_rate30m
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[30m])
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[30m])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[30m])
             or rate(quorate_batch_operations_total{class="5xx"}[30m])
             or rate(quorate_redis_command_duration_seconds_count{result="failed"}[30m])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[30m])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[30m])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[30m])
             or rate(quorate_batch_operations_total[30m])
             or rate(quorate_redis_command_duration_seconds_count[30m]))
       - record: quorate:failed:ratio_rate1h
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[1h])
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[1h])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[1h])
             or rate(quorate_batch_operations_total{class="5xx"}[1h])
             or rate(quorate_redis_command_duration_seconds_count{result="failed"}[1h])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1h])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1h])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[1h])
             or rate(quorate_batch_operations_total[1h])
             or rate(quorate_redis_command_duration_seconds_count[1h]))
       - record: quorate:failed:ratio_rate2h
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[2h])
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[2h])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[2h])
             or rate(quorate_batch_operations_total{class="5xx"}[2h])
             or rate(quorate_redis_command_duration_seconds_count{result="failed"}[2h])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[2h])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[2h])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[2h])
             or rate(quorate_batch_operations_total[2h])
             or rate(quorate_redis_command_duration_seconds_count[2h]))
       - record: quorate:failed:ratio_rate6h
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[6h])
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[6h])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[6h])
             or rate(quorate_batch_operations_total{class="5xx"}[6h])
             or rate(quorate_redis_command_duration_seconds_count{result="failed"}[6h])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[6h])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[6h])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[6h])
             or rate(quorate_batch_operations_total[6h])
             or rate(quorate_redis_command_duration_seconds_count[6h]))
       - record: quorate:failed:ratio_rate1d
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[1d])
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[1d])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[1d])
             or rate(quorate_batch_operations_total{class="5xx"}[1d])
             or rate(quorate_redis_command_duration_seconds_count{result="failed"}[1d])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1d])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1d])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[1d])
             or rate(quorate_batch_operations_total[1d])
             or rate(quorate_redis_command_duration_seconds_count[1d]))
       - record: quorate:failed:ratio_rate3d
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[3d])
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[3d])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[3d])
             or rate(quorate_batch_operations_total{class="5xx"}[3d])
             or rate(quorate_redis_command_duration_seconds_count{result="failed"}[3d])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[3d])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[3d])
+            or rate(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[3d])
             or rate(quorate_batch_operations_total[3d])
             or rate(quorate_redis_command_duration_seconds_count[3d]))
+      - record: quorate:failed:increase1h
+        expr: >-
+          sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[1h])
+            or increase(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[1h])
+            or increase(quorate_batch_operations_total{class="5xx"}[1h])
+            or increase(quorate_redis_command_duration_seconds_count{result="failed"}[1h]))
+      - record: quorate:failed:increase6h
+        expr: >-
+          sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[6h])
+            or increase(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[6h])
+            or increase(quorate_batch_operations_total{class="5xx"}[6h])
+            or increase(quorate_redis_command_duration_seconds_count{result="failed"}[6h]))
+      - record: quorate:failed:increase1d
+        expr: >-
+          sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[1d])
+            or increase(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[1d])
+            or increase(quorate_batch_operations_total{class="5xx"}[1d])
+            or increase(quorate_redis_command_duration_seconds_count{result="failed"}[1d]))
+      - record: quorate:failed:increase3d
+        expr: >-
+          sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*", class="5xx"}[3d])
+            or increase(quorate_http_request_duration_seconds_count{route="/v1/batch", class="5xx"}[3d])
+            or increase(quorate_batch_operations_total{class="5xx"}[3d])
+            or increase(quorate_redis_command_duration_seconds_count{result="failed"}[3d]))
       - record: quorate:slow:ratio_rate5m
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[5m])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[5m])
+            or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[5m])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[5m]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[5m])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[5m])
+            or rate(quorate_batch_operation_duration_seconds_count[5m])
             or rate(quorate_redis_command_duration_seconds_count[5m]))
       - record: quorate:slow:ratio_rate30m
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[30m])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[30m])
+            or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[30m])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[30m]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[30m])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[30m])
+            or rate(quorate_batch_operation_duration_seconds_count[30m])
             or rate(quorate_redis_command_duration_seconds_count[30m]))
       - record: quorate:slow:ratio_rate1h
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[1h])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[1h])
+            or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[1h])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[1h]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1h])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1h])
+            or rate(quorate_batch_operation_duration_seconds_count[1h])
             or rate(quorate_redis_command_duration_seconds_count[1h]))
       - record: quorate:slow:ratio_rate2h
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[2h])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[2h])
+            or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[2h])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[2h]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[2h])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[2h])
+            or rate(quorate_batch_operation_duration_seconds_count[2h])
             or rate(quorate_redis_command_duration_seconds_count[2h]))
       - record: quorate:slow:ratio_rate6h
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[6h])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[6h])
+            or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[6h])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[6h]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[6h])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[6h])
+            or rate(quorate_batch_operation_duration_seconds_count[6h])
             or rate(quorate_redis_command_duration_seconds_count[6h]))
       - record: quorate:slow:ratio_rate1d
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[1d])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[1d])
+            or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[1d])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[1d]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1d])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1d])
+            or rate(quorate_batch_operation_duration_seconds_count[1d])
             or rate(quorate_redis_command_duration_seconds_count[1d]))
       - record: quorate:slow:ratio_rate3d
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[3d])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[3d])
+            or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[3d])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[3d]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[3d])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[3d])
+            or rate(quorate_batch_operation_duration_seconds_count[3d])
             or rate(quorate_redis_command_duration_seconds_count[3d]))
+      - record: quorate:slow:increase1h
+        expr: >-
+          quorate:slow:ratio_rate1h * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1h])
+            or increase(quorate_batch_operation_duration_seconds_count[1h])
+            or increase(quorate_redis_command_duration_seconds_count[1h]))
+      - record: quorate:slow:increase6h
+        expr: >-
+          quorate:slow:ratio_rate6h * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[6h])
+            or increase(quorate_batch_operation_duration_seconds_count[6h])
+            or increase(quorate_redis_command_duration_seconds_count[6h]))
+      - record: quorate:slow:increase1d
+        expr: >-
+          quorate:slow:ratio_rate1d * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1d])
+            or increase(quorate_batch_operation_duration_seconds_count[1d])
+            or increase(quorate_redis_command_duration_seconds_count[1d]))
+      - record: quorate:slow:increase3d
+        expr: >-
+          quorate:slow:ratio_rate3d * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[3d])
+            or increase(quorate_batch_operation_duration_seconds_count[3d])
+            or increase(quorate_redis_command_duration_seconds_count[3d]))
 
   - name: quorate-burn-rates
     rules:
       - alert: QuorateFailingFast
         expr: >-
-          (quorate:failed:ratio_rate1h > 14.4 * 0.001 and quorate:failed:ratio_rate5m > 14.4 * 0.001)
+          (quorate:failed:ratio_rate1h > 14.4 * 0.001 and quorate:failed:ratio_rate5m > 14.4 * 0.001 and quorate:failed:increase1h >= 10)
           or
-          (quorate:failed:ratio_rate6h > 6 * 0.001 and quorate:failed:ratio_rate30m > 6 * 0.001)
+          (quorate:failed:ratio_rate6h > 6 * 0.001 and quorate:failed:ratio_rate30m > 6 * 0.001 and quorate:failed:increase6h >= 10)
         for: 2m
         labels: { severity: page }
         annotations:
@@ -122,9 +198,9 @@ groups:
           do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.'
       - alert: QuorateFailingSlowly
         expr: >-
-          (quorate:failed:ratio_rate1d > 3 * 0.001 and quorate:failed:ratio_rate2h > 3 * 0.001)
+          (quorate:failed:ratio_rate1d > 3 * 0.001 and quorate:failed:ratio_rate2h > 3 * 0.001 and quorate:failed:increase1d >= 10)
           or
-          (quorate:failed:ratio_rate3d > 1 * 0.001 and quorate:failed:ratio_rate6h > 1 * 0.001)
+          (quorate:failed:ratio_rate3d > 1 * 0.001 and quorate:failed:ratio_rate6h > 1 * 0.001 and quorate:failed:increase3d >= 10)
         for: 15m
         labels: { severity: ticket }
         annotations:
@@ -132,9 +208,9 @@ groups:
           do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.'
       - alert: QuorateSlowFast
         expr: >-
-          (quorate:slow:ratio_rate1h > 14.4 * 0.01 and quorate:slow:ratio_rate5m > 14.4 * 0.01)
+          (quorate:slow:ratio_rate1h > 14.4 * 0.01 and quorate:slow:ratio_rate5m > 14.4 * 0.01 and quorate:slow:increase1h >= 10)
           or
-          (quorate:slow:ratio_rate6h > 6 * 0.01 and quorate:slow:ratio_rate30m > 6 * 0.01)
+          (quorate:slow:ratio_rate6h > 6 * 0.01 and quorate:slow:ratio_rate30m > 6 * 0.01 and quorate:slow:increase6h >= 10)
         for: 2m
         labels: { severity: page }
         annotations:
@@ -142,9 +218,9 @@ groups:
           do: 'Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.'
       - alert: QuorateSlowSlowly
         expr: >-
-          (quorate:slow:ratio_rate1d > 3 * 0.01 and quorate:slow:ratio_rate2h > 3 * 0.01)
+          (quorate:slow:ratio_rate1d > 3 * 0.01 and quorate:slow:ratio_rate2h > 3 * 0.01 and quorate:slow:increase1d >= 10)
           or
-          (quorate:slow:ratio_rate3d > 1 * 0.01 and quorate:slow:ratio_rate6h > 1 * 0.01)
+          (quorate:slow:ratio_rate3d > 1 * 0.01 and quorate:slow:ratio_rate6h > 1 * 0.01 and quorate:slow:increase3d >= 10)
         for: 15m
         labels: { severity: ticket }
         annotations:

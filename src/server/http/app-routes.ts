@@ -72,7 +72,7 @@ export async function registerRoutes(
       traffic.countBatchResult(status)
     }
     const shared = { node, service, limits, bodies, decoder, responses, scheduler, lowPriority }
-    batchRoute(scope, { ...shared, problemOf, onResult, onSent: record })
+    batchRoute(scope, { ...shared, problemOf, onResult, latency: metrics.batchLatency, onSent: record })
     done()
   })
   await app.register(function transactions(scope, _options, done) {

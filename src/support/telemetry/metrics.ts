@@ -6,7 +6,7 @@ import type { Histogram } from 'node:perf_hooks'
 import { Registry } from '@prometheus-io/client'
 import { QuorateError } from '../../errors.ts'
 import type { HintStatus, ProcessMetrics, RepairStatus, RingStatus } from '../schemas/status.ts'
-import { RouteLatency } from './latency.ts'
+import { LatencyRecorder, RouteLatency } from './latency.ts'
 import { MetricSet, type Sample } from './metric-set.ts'
 import { runtimeMetrics } from './runtime-metrics.ts'
 import { addStatsMetrics } from './stats-metrics.ts'
@@ -51,13 +51,15 @@ export interface Metrics {
   countOverloaded(): void
   /** Returns the counter of batch results. The series of `operations` exist at zero from the start. */
   batchOperations(operations: readonly string[]): (operation: string, status: number) => void
+  /** The durations of the operations in batches that are not bulk work. */
+  readonly batchLatency: LatencyRecorder
   /** Adds the metrics of watchers, and returns the counter of their responses. */
   watchers(read: () => WatcherMetrics): (kind: WatcherKind, status: number) => void
   scrape(): Promise<string>
 }
 
 /** The routes that the availability and latency objectives cover. */
-const OBJECTIVE_ROUTE_PREFIX = '/v1/kv/'
+const OBJECTIVE_ROUTES = /^\/v1\/(?:kv|transactions)\//
 
 /**
  * The status classes whose series exist at zero from the start. `rate()` needs two samples, so it cannot see the
@@ -65,7 +67,7 @@ const OBJECTIVE_ROUTE_PREFIX = '/v1/kv/'
  * their routes.
  */
 function initialClasses(pattern: string): readonly number[] {
-  return pattern.startsWith(OBJECTIVE_ROUTE_PREFIX) ? [2, 3, 4, 5] : [5]
+  return OBJECTIVE_ROUTES.test(pattern) ? [2, 3, 4, 5] : [5]
 }
 
 /** `readProcess` works before the node has started, unlike most of `source`. */
@@ -82,6 +84,7 @@ export function createMetrics(
   let overloaded = 0
   /** By operation, then by the first digit of the status. */
   const batched = new Map<string, number[]>()
+  const batchLatency = new LatencyRecorder()
   let readWatchers: (() => WatcherMetrics) | null = null
   const watched: Record<WatcherKind, number[]> = { watch: [], changes: [] }
 
@@ -101,6 +104,7 @@ export function createMetrics(
         countClass(counts, status)
       }
     },
+    batchLatency,
     watchers: (read) => {
       readWatchers = read
       return (kind, status) => countClass(watched[kind], status)
@@ -124,6 +128,11 @@ export function createMetrics(
         'quorate_batch_operations_total',
         'Operations in batches, by the status class of their result.',
         [...batched].flatMap(([op, counts]) => samplesByClass({ op }, counts)),
+      )
+      set.histogram(
+        'quorate_batch_operation_duration_seconds',
+        'Time from the start of an operation in a batch to its result, except in large batches and those of low priority.',
+        [{ labels: {}, histogram: batchLatency }],
       )
       if (readWatchers !== null) addWatchers(set, readWatchers(), watched)
       for (const add of [addHints, addPeers, addRepair, addPartitions]) ifStarted(() => add(set, source))

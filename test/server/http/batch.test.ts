@@ -389,6 +389,24 @@ test('each operation needs the scope for its own bucket', async () => {
   expect(statuses(await batch(ops, { authorization: 'Bearer t' }))).toEqual([201, 403, 404, 403])
 })
 
+test('the metrics time each operation that runs, except in a large batch or one of low priority', async () => {
+  const url = await app.listen({ host: '127.0.0.1', port: 0 })
+  const timedAfter = async (ops: readonly unknown[], priority = 'u=3'): Promise<number> => {
+    const headers = { 'content-type': 'application/json', priority }
+    const { status } = await fetch(`${url}/v1/batch`, { method: 'POST', headers, body: JSON.stringify({ ops }) })
+    expect(status).toBe(200)
+    return Number(
+      /^quorate_batch_operation_duration_seconds_count (\d+)$/m.exec((await app.inject('/metrics')).body)?.[1],
+    )
+  }
+  const gets = (length: number): unknown[] => Array.from({ length }, (_, i) => get(`k${i}`))
+  expect(await timedAfter([put('k'), get('k'), get('none'), 7])).toBe(3)
+  expect(await timedAfter(gets(3), 'u=7')).toBe(3)
+  expect(await timedAfter(gets(257))).toBe(3)
+  expect(await timedAfter(['a', 'b'].map((key) => put(key, { text: 'v'.repeat(600_000) })))).toBe(3)
+  expect(await timedAfter(gets(256))).toBe(259)
+})
+
 test('the metrics count batches and their operations', async () => {
   await batch([put('k'), get('k'), get('none'), 7])
   const { body } = await app.inject('/metrics')

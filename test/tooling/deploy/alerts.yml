@@ -43,6 +43,97 @@ tests:
               summary: 'Quorate fails 2% of key requests'
               do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
 
+  - name: half of the operations in batches are slow
+    interval: 1m
+    input_series:
+      - series: quorate_batch_operation_duration_seconds_count{instance="a"}
+        values: 0+600x10
+      - series: quorate_batch_operation_duration_seconds_bucket{instance="a", le="0.1"}
+        values: 0+300x10
+    alert_rule_test:
+      - alertname: QuorateSlowFast
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: Quorate takes more than 100 ms for 50% of key requests
+              do: Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.
+
+  - name: large batches are slow, but their operations are not
+    interval: 1m
+    input_series:
+      - series: quorate_http_request_duration_seconds_count{instance="a", route="/v1/batch", class="2xx"}
+        values: 0+60x10
+      - series: quorate_http_request_duration_seconds_bucket{instance="a", route="/v1/batch", class="2xx", le="0.1"}
+        values: 0x10
+      - series: quorate_batch_operation_duration_seconds_count{instance="a"}
+        values: 0+60000x10
+      - series: quorate_batch_operation_duration_seconds_bucket{instance="a", le="0.1"}
+        values: 0+60000x10
+    alert_rule_test:
+      - { alertname: QuorateSlowFast, eval_time: 10m }
+
+  - name: a quarter of the transactions fail, and are slow
+    interval: 1m
+    input_series:
+      - series: quorate_http_request_duration_seconds_count{instance="a", route="/v1/transactions/:bucket", class="2xx"}
+        values: 0+45x10
+      - series: quorate_http_request_duration_seconds_bucket{instance="a", route="/v1/transactions/:bucket", class="2xx", le="0.1"}
+        values: 0+45x10
+      - series: quorate_http_request_duration_seconds_count{instance="a", route="/v1/transactions/:bucket", class="5xx"}
+        values: 0+15x10
+      - series: quorate_http_request_duration_seconds_bucket{instance="a", route="/v1/transactions/:bucket", class="5xx", le="0.1"}
+        values: 0x10
+    alert_rule_test:
+      - alertname: QuorateFailingFast
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: 'Quorate fails 25% of key requests'
+              do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
+      - alertname: QuorateSlowFast
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: Quorate takes more than 100 ms for 25% of key requests
+              do: Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.
+
+  - name: every batch fails as a whole, one a minute
+    interval: 1m
+    input_series:
+      - series: quorate_http_request_duration_seconds_count{instance="a", route="/v1/batch", class="5xx"}
+        values: 0+1x15
+    alert_rule_test:
+      - { alertname: QuorateFailingFast, eval_time: 8m }
+      - alertname: QuorateFailingFast
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: 'Quorate fails 100% of key requests'
+              do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
+
+  - name: one of fifty requests fails, and five are slow
+    interval: 1m
+    input_series:
+      - series: quorate_http_request_duration_seconds_count{instance="a", route="/v1/kv/:bucket/:key", class="2xx"}
+        values: 0 0 49x25
+      - series: quorate_http_request_duration_seconds_bucket{instance="a", route="/v1/kv/:bucket/:key", class="2xx", le="0.1"}
+        values: 0 0 45x25
+      - series: quorate_http_request_duration_seconds_count{instance="a", route="/v1/kv/:bucket/:key", class="5xx"}
+        values: 0 0 1x25
+      - series: quorate_http_request_duration_seconds_bucket{instance="a", route="/v1/kv/:bucket/:key", class="5xx", le="0.1"}
+        values: 0x27
+    alert_rule_test:
+      - { alertname: QuorateFailingFast, eval_time: 5m }
+      - { alertname: QuorateSlowFast, eval_time: 5m }
+      - { alertname: QuorateFailingFast, eval_time: 25m }
+      - { alertname: QuorateFailingSlowly, eval_time: 25m }
+      - { alertname: QuorateSlowFast, eval_time: 25m }
+      - { alertname: QuorateSlowSlowly, eval_time: 25m }
+
   - name: on the Redis port alone, commands fail, then are slow, and connections are refused
     interval: 1m
     input_series:

@@ -70,6 +70,11 @@ describe('the first scrape of a node', () => {
     expect([...operations, 'method="*",route="none"'].filter(isMissing)).toEqual([])
   })
 
+  test('has the series of successful transactions and batched operations, so that the first ones count', () => {
+    expect(scrape).toContain('_count{method="POST",route="/v1/transactions/:bucket",class="2xx"} 0')
+    expect(scrape).toContain('\nquorate_batch_operation_duration_seconds_bucket{le="0.1"} 0')
+  })
+
   test('has a sample of every counter', () => {
     const counters = types.filter(([, type]) => type === 'counter').map(([name]) => name)
     expect(counters.length).toBeGreaterThan(20)

@@ -23,5 +23,14 @@ export const BATCH_OPERATION_BYTES = 512
 /** An operation that has not started after this time is not carried out. */
 export const BATCH_START_MS_MAX = 60_000
 
+/**
+ * The largest batch whose operations are timed. A larger one is bulk work, which keeps a node busy by itself, so its
+ * operations wait for each other even in a healthy cluster.
+ */
+export const TIMED_BATCH_MAX: { readonly operations: number; readonly bytes: number } = {
+  operations: 256,
+  bytes: 1024 * 1024,
+}
+
 /** The result of an update includes the value up to this size. */
 export const UPDATED_VALUE_BYTES_MAX = 2048

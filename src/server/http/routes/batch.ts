@@ -2,11 +2,12 @@
 // operations have started the response is 200, and every failure belongs to one result.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { LatencyRecorder } from '../../../support/telemetry/latency.ts'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { type Defaults, readDefaultConditions } from '../batch/fields.ts'
 import { type Format, requestFormat, responseFormat } from '../batch/formats.ts'
-import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX } from '../batch/limits.ts'
+import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX, TIMED_BATCH_MAX } from '../batch/limits.ts'
 import { type Entry, type Overrides, parseBatch, type SharedRead, type ValidEntry } from '../batch/operations.ts'
 import { PlainCalls } from '../batch/plain-calls.ts'
 import { ResponseSpace } from '../batch/response-space.ts'
@@ -44,6 +45,8 @@ export interface BatchRouteDeps {
   /** Maps an error that an operation threw to its problem, and logs a bug. */
   readonly problemOf: (error: unknown, request: FastifyRequest) => Problem
   readonly onResult: (operation: string, status: number) => void
+  /** Takes the seconds of each operation. The wait for its turn is left out, because that grows with the batch's size. */
+  readonly latency: Pick<LatencyRecorder, 'observe'>
   /** Called in place of the `onSend` hooks, which do not run for a response with results. */
   readonly onSent: (request: FastifyRequest, route: string, status: number) => void
 }
@@ -69,10 +72,13 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
     entries: readonly Entry[],
     format: Format,
     arrivedAt: number,
+    bytes: number,
   ): Promise<Buffer> => {
     const space = new ResponseSpace(format, responses.openFor(reply.raw))
     const scope = { node, calls: new PlainCalls(service), decoder, space }
     const startBy = arrivedAt + BATCH_START_MS_MAX
+    const hasLowPriority = callerOf(request.raw)?.hasLowPriority === true
+    const isTimed = !hasLowPriority && entries.length <= TIMED_BATCH_MAX.operations && bytes <= TIMED_BATCH_MAX.bytes
     const results = entries.map(() => EMPTY_BODY)
     const finish = (index: number, { kind }: Entry, result: Result): void => {
       if (result.status >= 400 && kind?.isWrite !== false) result['outcome'] ??= 'not-applied'
@@ -92,9 +98,10 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       overrides?: Overrides,
       read?: SharedRead,
     ): Promise<Result> => {
-      if (performance.now() > startBy || reply.raw.destroyed) return problemResult(NOT_STARTED)
+      const startedAt = performance.now()
+      if (startedAt > startBy || reply.raw.destroyed) return problemResult(NOT_STARTED)
       if (overrides === undefined)
-        ageRetry(operation.request, performance.now() - arrivedAt + (callerOf(request.raw)?.pausedMs ?? 0))
+        ageRetry(operation.request, startedAt - arrivedAt + (callerOf(request.raw)?.pausedMs ?? 0))
       try {
         const result = await operation.run(service, scope, read, overrides)
         return operation.request.explain ? await withClock(result, scope, operation.request) : result
@@ -102,6 +109,8 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
         const result = problemResult(problemOf(error, request))
         if (kind.isWrite && result.status >= 500) result['outcome'] ??= 'unknown'
         return result
+      } finally {
+        if (isTimed) deps.latency.observe((performance.now() - startedAt) / 1000)
       }
     }
     const retriable = new Map<ValidEntry, Attempt>()
@@ -134,7 +143,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
     const shared = sharedReads(service, entries, chains.values())
     const runChains = (some: readonly number[][]): Promise<void> =>
       scheduler.run({ chains: some, run, bytesRead: () => space.bytesRead })
-    if (callerOf(request.raw)?.hasLowPriority) await lowPriority.run([...chains.values()], runChains)
+    if (hasLowPriority) await lowPriority.run([...chains.values()], runChains)
     else await runChains([...chains.values()])
     return format.encodeResponse(results)
   }
@@ -166,7 +175,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       const format = responseFormat(headers.accept, ofRequest)
       let heapBytes = entries.length * BATCH_OPERATION_BYTES
       for (const { operation } of entries) if (operation !== null) heapBytes += heapBytesOf(operation.request)
-      const body = await decoder.holding(heapBytes, () => execute(request, reply, entries, format, arrivedAt))
+      const body = await decoder.holding(heapBytes, () => execute(request, reply, entries, format, arrivedAt, bytes))
       sendKeyResponse(reply, {
         status: 200,
         headers: ['cache-control', 'no-store', 'content-type', format.mediaType],

@@ -24,7 +24,7 @@ import { type BatchRouteDeps, readDefaults, takeBatchBody, takeDecoded } from '.
 export const TRANSACTIONS_PATH = '/v1/transactions/'
 export const TRANSACTION_ROUTE: string = `${TRANSACTIONS_PATH}:bucket`
 
-type TransactionRouteDeps = Omit<BatchRouteDeps, 'scheduler' | 'lowPriority' | 'problemOf' | 'onResult'>
+type TransactionRouteDeps = Omit<BatchRouteDeps, 'scheduler' | 'lowPriority' | 'problemOf' | 'onResult' | 'latency'>
 
 interface TransactionRoute {
   Params: { readonly bucket: string }
