@@ -358,7 +358,13 @@ type FailureCause =
    */
   | { readonly type: 'hedge-refused'; readonly generation?: number }
   /** The attempt cannot get a timestamp within its fence. `nowMs` is the node's hybrid time. */
-  | { readonly type: 'outside-fence'; readonly nowMs: number; readonly outcome: 'not-applied' | 'unknown' }
+  | {
+      readonly type: 'outside-fence'
+      readonly nowMs: number
+      /** Whether the cause is that the key has a timestamp in the future, and not when the attempt came. */
+      readonly isKeyAhead: boolean
+      readonly outcome: 'not-applied' | 'unknown'
+    }
   | { readonly type: 'not-serving'; readonly detail: string }
   | UpgradeRequired
   | WrongBucketMode

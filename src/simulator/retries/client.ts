@@ -20,6 +20,7 @@ const CALL_MS = 10_000
 const ATTEMPT_MS = 1500
 const BACKOFF_MS = 50
 const LATENCY_MS = 0.2
+const REQUEST_TIMES = { timeoutMs: ATTEMPT_MS, waitMsMax: CALL_MS / 2, delayMs: 0 }
 
 export type Stage = Pick<World, 'cluster' | 'trace'>
 export type Target = Pick<KeyOptions, 'bucket' | 'key' | 'r' | 'w' | 'sloppy'>
@@ -81,7 +82,7 @@ export class RetryingClient {
       await wait(time, fenced.waitMs(time.now))
       const sentAt = time.now
       const { isBounded } = fenced
-      const fence = fenced.begin(this.#fences.place(sentAt, ATTEMPT_MS, 0))
+      const fence = fenced.begin(this.#fences.place(sentAt, REQUEST_TIMES))
       const pending = this.#attempt(route[0] as Host, write, fence, isBounded)
       const patienceMs = isBounded ? Math.max(this.#silenceMs, fenced.graceMs(sentAt)) : ATTEMPT_MS
       const answer = (await race([pending, wait(time, patienceMs)])) ?? null
@@ -89,9 +90,11 @@ export class RetryingClient {
         this.#fences.noteRoundTrip(sentAt, time.now)
         return answer
       }
-      if (answer?.type === 'outside-fence') fenced.noteRefusal(answer.nowMs, time.now)
-      else if (!this.#correctClock(answer)) route.push(route.shift() as Host)
-      if (isInDoubt(answer)) fenced.noteDoubt()
+      if (answer?.type === 'outside-fence') fenced.noteOutside(answer, time.now)
+      else {
+        if (!this.#correctClock(answer)) route.push(route.shift() as Host)
+        if (isInDoubt(answer)) fenced.noteDoubt()
+      }
       if (this.attempts >= route.length) await wait(time, BACKOFF_MS)
     }
     return null

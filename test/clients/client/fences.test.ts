@@ -7,6 +7,9 @@ import { FENCE_TEXT, parseFence } from '../../../src/core/fence.ts'
 const ID = '0123456789abcdef'
 const NODE_MS = 1_800_000_000_000
 const TIMEOUT_MS = 3000
+const TIMES = { timeoutMs: TIMEOUT_MS, waitMsMax: 5000, delayMs: 0 }
+const NEVER_MS = 999_999_999_999_999
+const refusedAt = (nowMs: number) => ({ nowMs, isKeyAhead: false, outcome: 'not-applied' }) as const
 
 function fencesAtZero(): Fences {
   const ids = [ID]
@@ -17,28 +20,27 @@ function fencesAtZero(): Fences {
 
 function sentAtZero(fences: Fences): FencedWrite {
   const write = new FencedWrite(fences)
-  write.begin(fences.place(0, TIMEOUT_MS, 0))
+  write.begin(fences.place(0, TIMES))
   return write
 }
 
-const leadOf = (fences: Fences, now: number, bytes = 0): number =>
-  fences.place(now, TIMEOUT_MS, bytes).untilMs - NODE_MS - now
+const leadOf = (fences: Fences, now: number, times = {}): number =>
+  fences.place(now, { ...TIMES, ...times }).untilMs - NODE_MS - now
 
 test('a node reads the text of a fence', () => {
-  const text = fenceText(fencesAtZero().place(0.5, TIMEOUT_MS, 1))
+  const text = fenceText(fencesAtZero().place(0.5, TIMES))
   expect(text).toMatch(FENCE_TEXT)
   expect(parseFence(text)).toEqual({ afterMs: 0, untilMs: NODE_MS + 150, id: ID })
 })
 
-test('a fence moves out with slow round trips and large requests, up to the deadline, and comes back', () => {
+test('a fence moves out with slow round trips and an expected delay, up to the deadline, and comes back', () => {
   const fences = fencesAtZero()
-  expect(leadOf(fences, 0, 409_600)).toBe(250)
+  expect(leadOf(fences, 0, { delayMs: 100 })).toBe(250)
+  expect(leadOf(fences, 0, { delayMs: 9000, waitMsMax: 1000 })).toBe(1000)
   fences.noteRoundTrip(0, 400)
   expect([leadOf(fences, 400), leadOf(fences, 60_000)]).toEqual([800, 150])
   fences.noteRoundTrip(0, 2000)
-  expect([leadOf(fences, 2000), leadOf(fences, 60_000)]).toEqual([TIMEOUT_MS, 800])
-  fences.noteRoundTrip(9999, 10_000)
-  expect(leadOf(fences, 10_000)).toBe(150)
+  expect([leadOf(fences, 2000), leadOf(fences, 60_000)]).toEqual([TIMEOUT_MS, 150])
 })
 
 test('fences follow the most advanced node, until it has not been confirmed for a minute', () => {
@@ -50,25 +52,45 @@ test('fences follow the most advanced node, until it has not been confirmed for 
   expect(leadOf(fences, 60_000)).toBe(150)
 })
 
-test('an attempt that came too late gets a later fence, and after three refusals one without an end', () => {
+test('the attempt after a late one gets twice the time that the late one took', () => {
   const fences = fencesAtZero()
   const write = sentAtZero(fences)
-  write.noteRefusal(NODE_MS + 300, 300)
-  expect(write.begin(fences.place(300, TIMEOUT_MS, 0))).toMatchObject({ afterMs: 0, untilMs: NODE_MS + 900 })
-  for (const now of [310, 320]) write.noteRefusal(NODE_MS + now, now)
+  write.noteOutside(refusedAt(NODE_MS + 300), 300)
+  expect(write.waitMs(300)).toBe(0)
+  expect(write.begin(fences.place(300, TIMES))).toMatchObject({ afterMs: 0, untilMs: NODE_MS + 900 })
+})
+
+test('after three refusals, a fence has no end', () => {
+  const fences = fencesAtZero()
+  const write = sentAtZero(fences)
+  for (const _refusal of [1, 2, 3]) write.noteRefusal()
   expect(write.isBounded).toBe(false)
-  expect(write.begin(fences.place(320, TIMEOUT_MS, 0))).toMatchObject({ afterMs: 1, untilMs: 999_999_999_999_999 })
+  expect(write.begin(fences.place(320, TIMES))).toMatchObject({ afterMs: 1, untilMs: NEVER_MS })
+})
+
+test.for([
+  ['says so', { nowMs: NODE_MS + 200, isKeyAhead: true, outcome: 'not-applied' }, 1],
+  ['has stored the attempt', { nowMs: NODE_MS + 5, isKeyAhead: true, outcome: 'unknown' }, NODE_MS + 5],
+  ['of release 0.9.0 refuses it in time', { nowMs: NODE_MS + 5, isKeyAhead: false, outcome: 'unknown' }, NODE_MS + 5],
+] as const)('a write to a key that is ahead goes on at once without an end, if a node %s', ([, refusal, afterMs]) => {
+  const fences = fencesAtZero()
+  const write = sentAtZero(fences)
+  const now = refusal.nowMs - NODE_MS
+  write.noteOutside(refusal, now)
+  expect(write.waitMs(now)).toBe(0)
+  expect(write.begin(fences.place(now, TIMES))).toMatchObject({ afterMs, untilMs: NEVER_MS })
+  expect(leadOf(fences, now)).toBe(150)
 })
 
 test('each retry follows the fence before it, and waits longer at a node whose clock is behind', () => {
   const fences = fencesAtZero()
   const write = sentAtZero(fences)
-  const retryAt = (now: number) => write.begin(fences.place(now, TIMEOUT_MS, 0))
+  const retryAt = (now: number) => write.begin(fences.place(now, TIMES))
   expect([write.waitMs(100), write.graceMs(100)]).toEqual([0, 51])
   write.noteDoubt()
   expect([write.waitMs(100), write.waitMs(151)]).toEqual([51, 0])
   expect(retryAt(151)).toEqual({ afterMs: NODE_MS + 150, untilMs: NODE_MS + 301, id: ID })
-  write.noteRefusal(NODE_MS - 200, 160)
+  write.noteOutside(refusedAt(NODE_MS - 200), 160)
   expect(write.waitMs(160)).toBe(351)
   expect(retryAt(511)).toEqual({ afterMs: NODE_MS + 150, untilMs: NODE_MS + 661, id: ID })
   write.noteDoubt()
@@ -79,7 +101,7 @@ test('a fence from a clock that was an hour ahead delays a retry only until a se
   const fences = fencesAtZero()
   const write = sentAtZero(fences)
   write.noteDoubt()
-  write.noteRefusal(NODE_MS - 3_600_000, 200)
+  write.noteOutside(refusedAt(NODE_MS - 3_600_000), 200)
   expect(write.waitMs(200)).toBe(3800)
-  expect(write.begin(fences.place(4000, TIMEOUT_MS, 0))).toMatchObject({ afterMs: 1, id: ID })
+  expect(write.begin(fences.place(4000, TIMES))).toMatchObject({ afterMs: 1, id: ID })
 })

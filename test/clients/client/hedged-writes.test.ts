@@ -174,6 +174,18 @@ describe('a plain write', () => {
     expect(fenceOf(sent[1]!).untilMs).toBeGreaterThan(NODE_MS + 600_000)
   })
 
+  test('to a key that is ahead takes one more request, which need not wait for the first fence', async () => {
+    const sent: Received[] = []
+    const answer = (_: boolean, request: Received): Answer => {
+      const fields = { outcome: 'unknown', keyAhead: true, nowMs: fenceOf(request).untilMs - 100 }
+      return sent.push(request) === 1 ? problem(409, 'outside-fence', fields) : STORED
+    }
+    const { bucket } = await members(answer, FEATURES, SETTINGS)
+    await bucket.set('k', 1)
+    const { untilMs, id } = fenceOf(sent[0]!)
+    expect(sent.slice(1).map(fenceOf)).toEqual([{ afterMs: untilMs - 100, untilMs: 999_999_999_999_999, id }])
+  })
+
   test('follows its first fence after a broken connection, and waits for a node whose clock is behind', async () => {
     const sent: Received[] = []
     const answer = (_: boolean, request: Received): Answer => {

@@ -23,6 +23,7 @@ async function clusterOf(conflict: 'siblings' | 'lww' | 'atomic' | 'counter') {
   const get = () => run(node.coordinator.get({ ...KEY, r: 'all' }))
   return {
     wait: (ms: number) => cluster.time.runFor(ms),
+    stepClocks: (ms: number) => cluster.stepAllClocks(ms),
     fenceIn: (ms: number): Fence => ({
       afterMs: 0,
       untilMs: Math.floor(node.nowMs() + ms),
@@ -46,7 +47,8 @@ describe.for(['siblings', 'lww'] as const)('in %s', (conflict) => {
   test('an attempt is refused before and after its fence', async () => {
     const { put, remove, fenceIn, values } = await clusterOf(conflict)
     await put('old')
-    const refusal = { type: 'outside-fence', outcome: 'not-applied', nowMs: expect.any(Number) as unknown }
+    const nowMs = expect.any(Number) as unknown
+    const refusal = { type: 'outside-fence', outcome: 'not-applied', isKeyAhead: false, nowMs }
     for (const options of [fenceIn(-1), retryOf(fenceIn(5000)), retryOf(fenceIn(-60_001))].map((fence) => ({
       fence,
     }))) {
@@ -54,6 +56,20 @@ describe.for(['siblings', 'lww'] as const)('in %s', (conflict) => {
       expect(await remove(options)).toMatchObject(refusal)
     }
     expect(await values()).toEqual(['old'])
+  })
+
+  test('a key with a timestamp in the future says so, and takes a fence without an end', async () => {
+    const { put, remove, fenceIn, stepClocks, wait, values } = await clusterOf(conflict)
+    for (const stepMs of [600_000, -600_000]) {
+      stepClocks(stepMs)
+      await wait(5000)
+      if (stepMs > 0) await put('old')
+    }
+    const options = { fence: fenceIn(150), ...(conflict === 'siblings' && { context: 'latest' as const }) }
+    for (const outcome of [await put('new', options), await remove(options)])
+      expect(outcome).toMatchObject({ type: 'outside-fence', isKeyAhead: true })
+    await put('new', { ...options, fence: { ...options.fence, untilMs: 999_999_999_999_999 } })
+    expect(await values()).toEqual(['new'])
   })
 
   test('a first attempt reports whether it has created the key', async () => {

@@ -45,6 +45,8 @@ export class Call {
   isInDoubt = false
   /** Whether a write has been sent and not answered. */
   isWriting = false
+  /** When the latest attempt of a write should have crossed the client's link. Until then, a silence proves nothing. */
+  uploadedAt = 0
   /** The call that sends the combined write which includes this call's write. It continues if this call stops. */
   carrier: Call | null = null
   /** The address that the current attempt waits for. */

@@ -48,6 +48,8 @@ export class Endpoint {
   omitsModeUntil = 0
   /** The operations that wait to be sent here, or for their result (`routing/sender.ts`). */
   unanswered = 0
+  /** The shortest time in which a request was answered here. Null until one is. */
+  distanceMs: number | null = null
   readonly clock: NodeClock = new NodeClock()
   readonly latency: LatencyTracker = new LatencyTracker()
   readonly silence: Silence
@@ -107,6 +109,11 @@ export class Endpoint {
     return now >= this.#openUntil && (!this.#needsProbe || (this.#isProbed && !this.#hasLapsed(now)))
   }
 
+  /** Whether a response that began before `time` is still arriving. */
+  isReceivingSince(time: number): boolean {
+    return this.#transport.isReceivingSince(time)
+  }
+
   #hasLapsed(now: number): boolean {
     return !this.#transport.isConnected && now - this.#answeredAt > PROBE_GRACE_MS
   }
@@ -138,6 +145,7 @@ export class Endpoint {
     if (isWatched) this.#watchedRequests--
     if (!response.ok) return response
     if (isWatched) this.silence.sampleResponse(now - sentAt, now)
+    if (signal === undefined) this.distanceMs = Math.min(this.distanceMs ?? Infinity, now - sentAt)
     this.silence.hear(now)
     this.#answeredAt = now
     this.clock.noteDate(response.headers['date'], sentAt)

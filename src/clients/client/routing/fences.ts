@@ -7,17 +7,15 @@
 //
 // There are no timers or I/O here, so that the simulator's clients can follow the same rules. `now` is monotonic time.
 
-/** The least time that an attempt has to reach its node. */
+/** The time that an attempt has to reach its node, besides its expected delay. */
 const LEAD_MS_MIN = 150
-/** A large request gets more time, in case the network is slow. */
-const BYTES_PER_MS = 4096
 /** The half-life with which a slow round trip is forgotten. */
 const HALF_LIFE_MS = 1000
 /** How long the most advanced clock is followed without confirmation. It may have been set back. */
 const CLOCK_MEMORY_MS = 60_000
 /** How far the clocks of two nodes may differ, with room to spare. */
 const SKEW_MS_MAX = 1000
-/** After this many refusals, the fence of a write has no end. Its key may have a timestamp in the future. */
+/** After this many refusals, the fence of a write has no end. */
 const REFUSALS_MAX = 3
 /** The start of a fence that delays nothing, but still marks its attempt as a retry. */
 const LONG_AGO_MS = 1
@@ -39,6 +37,25 @@ export interface PlacedFence extends Fence {
   readonly lapsesAt: number
 }
 
+export interface RequestTimes {
+  /** The time until the request's deadline. */
+  readonly timeoutMs: number
+  /** The longest that a retry can afford to wait for the end of the fence. */
+  readonly waitMsMax: number
+  /** How long the request may need to get through the network and the node's queue (`backlog.ts`). */
+  readonly delayMs: number
+}
+
+/** What a node says of an attempt that cannot get a timestamp within its fence. */
+export interface OutsideFence {
+  /** The node's time. */
+  readonly nowMs: number
+  /** Whether the key has a timestamp in the future. Release 0.9.0 never says so. */
+  readonly isKeyAhead: boolean
+  /** With `unknown`, the attempt was stored, but has lost to a greater timestamp. */
+  readonly outcome: 'not-applied' | 'unknown'
+}
+
 export function fenceText({ afterMs, untilMs, id }: Fence): string {
   return `${afterMs}.${untilMs}.${id}`
 }
@@ -52,9 +69,6 @@ export class Fences {
   /** The longest recent round trip of a write, as of `#roundTripAt`. */
   #roundTripMs = 0
   #roundTripAt = 0
-  #lastRoundTripMs = 0
-  /** The shorter of the last two round trips. It is not forgotten, because a distant client may write rarely. */
-  #usualRoundTripMs = 0
 
   /** `newId` returns 16 random hex digits. */
   constructor(newId: () => string) {
@@ -71,20 +85,18 @@ export class Fences {
 
   /** Fences move out as the nodes' queues grow, so that refusals do not add to an overload. */
   noteRoundTrip(sentAt: number, now: number): void {
-    const ms = now - sentAt
-    this.#usualRoundTripMs = Math.min(ms, this.#lastRoundTripMs)
-    this.#lastRoundTripMs = ms
-    this.#roundTripMs = Math.max(ms, this.#longestRoundTripMs(now))
+    this.#roundTripMs = Math.max(now - sentAt, this.#longestRoundTripMs(now))
     this.#roundTripAt = now
   }
 
   #longestRoundTripMs(now: number): number {
-    return Math.max(this.#usualRoundTripMs, this.#roundTripMs * 0.5 ** ((now - this.#roundTripAt) / HALF_LIFE_MS))
+    return this.#roundTripMs * 0.5 ** ((now - this.#roundTripAt) / HALF_LIFE_MS)
   }
 
   /** The fence for a request that leaves now. It never ends later than the request's deadline. */
-  place(now: number, timeoutMs: number, bytes: number): PlacedFence {
-    const leadMs = Math.min(timeoutMs, Math.max(LEAD_MS_MIN, 2 * this.#longestRoundTripMs(now)) + bytes / BYTES_PER_MS)
+  place(now: number, { timeoutMs, waitMsMax, delayMs }: RequestTimes): PlacedFence {
+    const neededMs = Math.max(LEAD_MS_MIN + delayMs, 2 * this.#longestRoundTripMs(now))
+    const leadMs = Math.min(neededMs, timeoutMs, waitMsMax)
     return {
       afterMs: 0,
       untilMs: Math.floor(this.#originMs + now + leadMs),
@@ -104,6 +116,8 @@ export class FencedWrite {
   /** The fence that a retry must follow: the one that ends last among the attempts in doubt, with the write's id. */
   #doubted: PlacedFence | null = null
   #refusals = 0
+  /** Whether the key has a timestamp in the future. Only a fence without an end lets the write follow that. */
+  #isKeyAhead = false
 
   constructor(fences: Fences) {
     this.#fences = fences
@@ -111,7 +125,7 @@ export class FencedWrite {
 
   /** Whether the fence of the next attempt has an end. Only such an attempt may be left behind at a silent node. */
   get isBounded(): boolean {
-    return this.#refusals < REFUSALS_MAX
+    return !this.#isKeyAhead && this.#refusals < REFUSALS_MAX
   }
 
   /** Returns the fence of an attempt that leaves in the request for which `placed` was made. */
@@ -126,24 +140,37 @@ export class FencedWrite {
 
   /** Records that the latest attempt was left behind, or that its outcome is unknown. */
   noteDoubt(): void {
-    const sent = this.#sent
-    const doubted = this.#doubted
-    if (sent === null || (doubted !== null && doubted.untilMs >= sent.untilMs)) return
-    this.#doubted = { ...sent, id: doubted?.id ?? sent.id }
+    if (this.#sent !== null) this.#doubt(this.#sent)
   }
 
-  /** Records that a node has refused the latest attempt. `nodeMs` is its time, if the attempt was outside its fence. */
-  noteRefusal(nodeMs: number | undefined, now: number): void {
+  #doubt(fence: PlacedFence): void {
     const doubted = this.#doubted
-    if (nodeMs !== undefined && doubted !== null && nodeMs <= doubted.untilMs && now < doubted.lapsesAt) {
-      // The attempt was too early for that node's clock.
-      this.#doubted = { ...doubted, endsAt: now + (doubted.untilMs - nodeMs) + 1 }
+    if (doubted === null || doubted.untilMs < fence.untilMs) this.#doubted = { ...fence, id: doubted?.id ?? fence.id }
+  }
+
+  /** Records that a node has refused the latest attempt because its bucket has another generation. */
+  noteRefusal(): void {
+    this.#refusals++
+  }
+
+  /** Records that the latest attempt could not get a timestamp within its fence. */
+  noteOutside({ nowMs, isKeyAhead, outcome }: OutsideFence, now: number): void {
+    const sent = this.#sent
+    const doubted = this.#doubted
+    if (sent === null) return
+    const isEarly = doubted !== null && nowMs <= doubted.untilMs && now < doubted.lapsesAt
+    if (isEarly && !isKeyAhead && outcome === 'not-applied') {
+      this.#doubted = { ...doubted, endsAt: now + (doubted.untilMs - nowMs) + 1 }
       return
     }
+    // The attempt is over, so its retry need not wait for the rest of its fence.
+    if (outcome === 'unknown') this.#doubt({ ...sent, untilMs: Math.min(sent.untilMs, nowMs), endsAt: now })
+    // An attempt that is refused before its fence has ended was not late.
+    this.#isKeyAhead ||= isKeyAhead || nowMs < sent.untilMs
+    if (this.#isKeyAhead) return
     this.#refusals++
-    if (nodeMs === undefined || this.#sent === null) return
-    this.#fences.setTime(nodeMs, now)
-    this.#fences.noteRoundTrip(this.#sent.sentAt, now)
+    this.#fences.setTime(nowMs, now)
+    this.#fences.noteRoundTrip(sent.sentAt, now)
   }
 
   /** How long the next attempt must wait for the end of an earlier fence. */

@@ -32,7 +32,7 @@ export class HedgedWrites {
   ageMsFor(route: KeyName, timeoutMs: number): number | undefined {
     const isBusy = this.#busyUntil.size > 0 && clock.now() < (this.#busyUntil.get(idOf(route)) ?? 0)
     if (isBusy) return undefined
-    // A batch has the deadline of its longest timeout, which is less than twice its shortest.
+    // A request may take longer than an attempt's timeout, in a batch or on a slow link, but at most twice as long.
     return 2 * timeoutMs + DATE_PRECISION_MS
   }
 

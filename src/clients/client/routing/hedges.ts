@@ -19,7 +19,7 @@ export class Hedges {
 
   /**
    * Resolves with the result of an attempt at `endpoint`, or earlier with null if the call should ask elsewhere.
-   * `graceMs` tells for how much longer a hedge could not be sent anyway.
+   * `graceMs` tells for how much longer a hedge could not be sent, or would only add to a congestion.
    */
   unlessSilent<T>(
     { silence }: Endpoint,
@@ -44,7 +44,7 @@ export class Hedges {
       const onSilence = (): void => {
         const waitMs = graceMs?.() ?? 0
         clearTimeout(grace)
-        if (waitMs > 0) grace = setTimeout(() => silence.isSilent && hedge(), Math.ceil(waitMs))
+        if (waitMs > 0) grace = setTimeout(() => silence.isSilent && onSilence(), Math.ceil(waitMs))
         else hedge()
       }
       silence.listeners.add(onSilence)

@@ -18,6 +18,8 @@ import { backOff, untilUsable } from './waits.ts'
  */
 const ATTEMPT_MS_MIN = 100
 const ATTEMPT_MS_MAX = 5000
+/** How often an attempt at a silent address checks whether the client's link is still congested. */
+const CONGESTION_CHECK_MS = 50
 
 export interface Attempts<T> {
   readonly route: Route | null
@@ -136,7 +138,9 @@ class Retries<T extends { readonly ok: true }> {
     if (isHedged !== true && write?.mayBeHedged !== true) return answer
     // A write that has not left the sender's queue is withdrawn from it instead.
     const mayHedge = (): boolean => (!isWrite || this.#call.isWriting) && this.#topology.hasOther(endpoint, this.#tried)
-    return this.#topology.hedges.unlessSilent(endpoint, answer, mayHedge, () => write?.graceMs() ?? 0)
+    const graceMs = (): number =>
+      Math.max(write?.graceMs() ?? 0, this.#topology.isCongested(endpoint) ? CONGESTION_CHECK_MS : 0)
+    return this.#topology.hedges.unlessSilent(endpoint, answer, mayHedge, graceMs)
   }
 
   #leaveBehind(endpoint: Endpoint, answer: Promise<T | Failure>): void {

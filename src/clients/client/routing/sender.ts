@@ -7,14 +7,16 @@
 //
 // No batch has two operations on one key: see `session/key-queues.ts`.
 
-import { sendBatch } from '../requests/batch-request.ts'
+import { type Alone, sendBatch } from '../requests/batch-request.ts'
+import { Backlog } from './backlog.ts'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
-import { type FencedWrite, type Fences, fenceText } from './fences.ts'
+import { type FencedWrite, fenceText } from './fences.ts'
 import { NO_META, type Operation, type Result } from '../operations.ts'
 import { NOT_SENT } from './next-step.ts'
 import { sendSingle } from '../requests/single-request.ts'
 import { clearTimeout, clock, setImmediate, setTimeout } from '../time.ts'
+import type { Topology } from './topology.ts'
 
 const BATCH_OPERATIONS_MAX = 1000
 const NODE_BATCH_BYTES_MAX = 8 << 20
@@ -51,15 +53,14 @@ interface Pending {
 
 export class Sender {
   readonly #batches: boolean
-  readonly #fences: Fences
-  readonly #onLate: (endpoint: Endpoint) => void
+  readonly #topology: Topology
+  readonly #backlog: Backlog
   readonly #queues = new WeakMap<Endpoint, NodeQueue>()
 
-  /** `onLate` is called for an address whose responses have been unusually late. */
-  constructor(batches: boolean, fences: Fences, onLate: (endpoint: Endpoint) => void) {
-    this.#fences = fences
-    this.#onLate = onLate
+  constructor(batches: boolean, topology: Topology) {
     this.#batches = batches
+    this.#topology = topology
+    this.#backlog = new Backlog(topology)
   }
 
   send(
@@ -69,7 +70,7 @@ export class Sender {
     timeoutMs: number,
     fenced: FencedWrite | null,
   ): Promise<Result> {
-    const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint, this.#fences, this.#onLate)
+    const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint, this.#topology, this.#backlog)
     this.#queues.set(endpoint, queue)
     const bytes = estimatedBytes(operation)
     const hasNoBatchForm = operation.op === 'renew' || operation.op === 'release' || operation.waits === true
@@ -88,8 +89,8 @@ export class Sender {
 
 class NodeQueue {
   readonly #endpoint: Endpoint
-  readonly #fences: Fences
-  readonly #onLate: (endpoint: Endpoint) => void
+  readonly #topology: Topology
+  readonly #backlog: Backlog
   #waiting: Pending[] = []
   #isScheduled = false
   #requests = 0
@@ -99,10 +100,10 @@ class NodeQueue {
   #roundTripMs = 0
   #hold: NodeJS.Timeout | undefined
 
-  constructor(endpoint: Endpoint, fences: Fences, onLate: (endpoint: Endpoint) => void) {
-    this.#fences = fences
-    this.#onLate = onLate
+  constructor(endpoint: Endpoint, topology: Topology, backlog: Backlog) {
     this.#endpoint = endpoint
+    this.#topology = topology
+    this.#backlog = backlog
     endpoint.silence.listeners.add(() => {
       for (const pending of this.#waiting.splice(0)) this.#answer(pending, NOT_SENT)
     })
@@ -110,12 +111,14 @@ class NodeQueue {
 
   add(pending: Pending): void {
     this.#endpoint.unanswered++
+    this.#backlog.valueBytes += valueBytesOf(pending)
     this.#waiting.push(pending)
     this.#schedule()
   }
 
   #answer(pending: Pending, result: Result): void {
     this.#endpoint.unanswered--
+    this.#backlog.valueBytes -= valueBytesOf(pending)
     pending.resolve(result)
   }
 
@@ -177,18 +180,26 @@ class NodeQueue {
   }
 
   async #send(members: readonly Pending[], canBatch: boolean): Promise<void> {
-    // Reads leave the flag alone, because the call of a hedged read may already be sending its write.
-    for (const { call, operation } of members) if (operation.op !== 'get') call.isWriting = true
     const sentAt = clock.now()
+    const uploadMs = this.#backlog.uploadMs(this.#endpoint)
+    for (const { call, operation } of members) {
+      // A read leaves its call alone, because the call of a hedged read may already be sending its write.
+      if (operation.op === 'get') continue
+      call.isWriting = true
+      call.uploadedAt = sentAt + uploadMs
+    }
+    const timeoutMs = timeoutMsOf(members, uploadMs, sentAt)
     const sendsModes = sentAt >= this.#endpoint.omitsModeUntil
-    const isFenced = this.#placeFence(members, sentAt)
+    const isFenced = this.#placeFence(members, timeoutMs, sentAt)
     const isBusy = members.length >= BUSY_BATCH
     if (isBusy) this.#busyBatches++
-    const results = await this.#resultsOf(members, canBatch, sendsModes)
+    const results = await this.#resultsOf(members, timeoutMs, canBatch, sendsModes)
     const now = clock.now()
-    if (members[0]?.operation.waits !== true && this.#endpoint.latency.note(sentAt, now)) this.#onLate(this.#endpoint)
+    if (members[0]?.operation.waits !== true && this.#endpoint.latency.note(sentAt, now))
+      this.#topology.suspect(this.#endpoint)
+    if (results !== 'unsupported') this.#noteUpload(members, results[0], now - sentAt)
     // A node that was frozen says nothing about how long queues are.
-    if (isFenced && this.#endpoint.silence.beganAt < sentAt) this.#fences.noteRoundTrip(sentAt, now)
+    if (isFenced && this.#endpoint.silence.beganAt < sentAt) this.#topology.fences.noteRoundTrip(sentAt, now)
     if (isBusy) {
       this.#busyBatches--
       this.#roundTripMs = now - sentAt
@@ -216,13 +227,21 @@ class NodeQueue {
     this.#schedule()
   }
 
+  #noteUpload(members: readonly Pending[], first: Result | Alone | undefined, ms: number): void {
+    if (first === undefined || first === 'alone') return
+    const bytes = members.reduce((sum, pending) => sum + valueBytesOf(pending), 0)
+    if (first.ok) this.#backlog.noteUpload(this.#endpoint, bytes, ms)
+    else if (first.code === 'outside-fence' || first.code === 'timeout')
+      this.#backlog.noteLate(this.#endpoint, bytes, ms)
+  }
+
   /** Places the fences of a request, and returns whether it has any. First attempts share one, so they run together. */
-  #placeFence(members: readonly Pending[], now: number): boolean {
+  #placeFence(members: readonly Pending[], timeoutMs: number, now: number): boolean {
     const first = members.find(({ fenced }) => fenced !== null)
     if (first === undefined) return false
-    const bytes = members.reduce((sum, pending) => sum + pending.bytes, 0)
+    const delayMs = this.#backlog.delayMs(this.#endpoint, this.#operations)
     // A retry waits for the end of the fence, and must still have time then.
-    const placed = this.#fences.place(now, Math.min(first.timeoutMs, first.call.timeoutMs / 2), bytes)
+    const placed = this.#topology.fences.place(now, { timeoutMs, waitMsMax: first.call.timeoutMs / 2, delayMs })
     const text = fenceText(placed)
     for (const { operation, fenced } of members) {
       if (fenced === null) continue
@@ -232,15 +251,40 @@ class NodeQueue {
     return true
   }
 
-  async #resultsOf(members: readonly Pending[], canBatch: boolean, sendsModes: boolean): ReturnType<typeof sendBatch> {
+  async #resultsOf(
+    members: readonly Pending[],
+    timeoutMs: number,
+    canBatch: boolean,
+    sendsModes: boolean,
+  ): ReturnType<typeof sendBatch> {
     const sent = ({ operation }: Pending): Operation =>
       sendsModes ? operation : { ...operation, expectConflict: undefined }
     const [first] = members
     if (first !== undefined && members.length === 1 && !(first.needsBatch && canBatch))
-      return [await sendSingle(this.#endpoint, sent(first), first.timeoutMs)]
-    const timeouts = members.map(({ timeoutMs }) => timeoutMs)
-    return sendBatch(this.#endpoint, members.map(sent), Math.min(...timeouts), Math.max(...timeouts))
+      return [await sendSingle(this.#endpoint, sent(first), timeoutMs)]
+    const shortestMs = Math.min(...members.map((pending) => pending.timeoutMs))
+    return sendBatch(this.#endpoint, members.map(sent), shortestMs, timeoutMs)
   }
+}
+
+/**
+ * The time limit of a request: the longest of its operations. An upload that may need more gets more, because cutting
+ * it off would only start it again. That leaves each call time for another attempt.
+ */
+function timeoutMsOf(members: readonly Pending[], uploadMs: number, now: number): number {
+  let longestMs = 0
+  let allowedMs = uploadMs
+  for (const { call, operation, timeoutMs } of members) {
+    longestMs = Math.max(longestMs, timeoutMs)
+    allowedMs = Math.min(allowedMs, (call.deadline - now) / 2)
+    // The age that the attempt claims must reach beyond its deadline (`hedged-writes.ts`).
+    if (operation.retryAgeMs !== undefined) allowedMs = Math.min(allowedMs, 2 * timeoutMs)
+  }
+  return Math.max(longestMs, Math.floor(allowedMs))
+}
+
+function valueBytesOf({ operation }: Pending): number {
+  return operation.content?.bytes.length ?? 0
 }
 
 /** Whether the node refused the header or the batch field that names the expected mode. */

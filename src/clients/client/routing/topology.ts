@@ -179,6 +179,14 @@ export class Topology {
     )
   }
 
+  /**
+   * Whether a silent address may only be waiting for the client's own link. A response that has been arriving for longer
+   * than the silence shows that this link is full.
+   */
+  isCongested(silent: Endpoint): boolean {
+    return this.#endpoints.some((one) => one.isReceivingSince(one === silent ? Infinity : silent.silence.beganAt))
+  }
+
   readonly #probeQuiet = (endpoint: Endpoint): Promise<number> | null =>
     endpoint.isUsable(clock.now()) && this.hasOther(endpoint, []) ? probeMs(endpoint) : null
 

@@ -53,7 +53,7 @@ export class Session {
     this.settings = new SettingsCache(this.topology)
     this.#batches = options.batch ?? true
     this.warnings = new Warnings(options.warnings ?? true)
-    this.#sender = new Sender(this.#batches, this.topology.fences, (endpoint) => this.topology.suspect(endpoint))
+    this.#sender = new Sender(this.#batches, this.topology)
   }
 
   /** Forgets what the client knows about one bucket, or about all. */

@@ -60,7 +60,8 @@ export class WriteAttempts implements WriteRules {
   }
 
   graceMs(): number {
-    return this.#fenced?.graceMs(clock.now()) ?? 0
+    const now = clock.now()
+    return Math.max(this.#call.uploadedAt - now, this.#fenced?.graceMs(now) ?? 0)
   }
 
   noteHedged(): void {
@@ -140,11 +141,9 @@ export class WriteAttempts implements WriteRules {
   noteFailure(failure: Failure): 'again' | 'fail' | undefined {
     const { code, outcome } = failure
     const isRefusal = this.#noteFenceRefusal(failure) || this.#noteHedgeRefusal(failure)
-    if (outcome === 'unknown') {
-      this.#isAnswerInDoubt = true
-      this.#fenced?.noteDoubt()
-    }
+    if (outcome === 'unknown') this.#isAnswerInDoubt = true
     if (isRefusal) return 'again'
+    if (outcome === 'unknown') this.#fenced?.noteDoubt()
     // The key remembers a failed condition under the idempotency key, so no earlier attempt can apply any more.
     if (code === 'precondition-failed' && this.#isRemembered) this.#call.isInDoubt = false
     return code === 'retry-too-old' ? 'fail' : undefined
@@ -154,11 +153,12 @@ export class WriteAttempts implements WriteRules {
     if (this.#fenced === null) return false
     const { settings } = this.#deps
     const { bucket } = this.#operation
-    const { code, problem: { nowMs, generation } = {} } = failure
-    if (code === 'outside-fence' && typeof nowMs === 'number') this.#fenced.noteRefusal(nowMs, clock.now())
+    const { code, outcome, problem: { nowMs, keyAhead, generation } = {} } = failure
+    if (code === 'outside-fence' && typeof nowMs === 'number')
+      this.#fenced.noteOutside({ nowMs, isKeyAhead: keyAhead === true, outcome }, clock.now())
     else if (code === 'hedge-refused' && typeof generation === 'number') {
       settings.noteHedgeGeneration(bucket, generation)
-      this.#fenced.noteRefusal(undefined, clock.now())
+      this.#fenced.noteRefusal()
     } else if (code === 'hedge-refused' || isUnknownOption(failure, 'quorate-fence', 'fence')) {
       settings.noteFencesRefused(bucket)
       this.#fenced = null

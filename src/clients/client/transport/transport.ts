@@ -6,7 +6,7 @@
 import { messageOf } from '../errors/errors.ts'
 import type { HttpRequest, HttpResponse } from './http.ts'
 import type { Failure } from '../operations.ts'
-import { clearTimeout, setTimeout } from '../time.ts'
+import { clearTimeout, clock, setTimeout } from '../time.ts'
 import { explainTls } from '../errors/tls-failures.ts'
 
 export const CONNECT_TIMEOUT_MS = 5000
@@ -21,6 +21,8 @@ export const IDLE_MS_MAX = 50_000
  */
 export const HEADER_BYTES_MAX: number = 9 << 20
 const RESPONSE_BYTES_MAX = 256 << 20
+/** A response of which nothing has come for this long is no longer arriving. */
+const STALL_MS = 200
 
 export abstract class Transport {
   readonly #exchanges = new Set<Exchange>()
@@ -60,6 +62,14 @@ export abstract class Transport {
     })
   }
 
+  /** Whether a response that began before `time` is still arriving. */
+  isReceivingSince(time: number): boolean {
+    const stalledAt = clock.now() - STALL_MS
+    for (const { firstChunkAt, lastChunkAt } of this.#exchanges)
+      if (firstChunkAt <= time && lastChunkAt > stalledAt) return true
+    return false
+  }
+
   /** Closes the transport. Without `force`, requests in flight finish first. */
   async close(force: boolean): Promise<void> {
     this.#isClosed = true
@@ -81,6 +91,8 @@ export interface Sending {
 export class Exchange {
   sending: Sending | null = null
   hasEnded = false
+  firstChunkAt: number = Infinity
+  lastChunkAt: number = -Infinity
   readonly #onEnd: (result: HttpResponse | Failure) => void
   readonly #chunks: Uint8Array[] = []
   #bytes = 0
@@ -91,7 +103,8 @@ export class Exchange {
 
   receive(chunk: Uint8Array): void {
     if (this.hasEnded) return
-    this.#chunks.push(chunk)
+    this.lastChunkAt = clock.now()
+    if (this.#chunks.push(chunk) === 1) this.firstChunkAt = this.lastChunkAt
     this.#bytes += chunk.length
     if (this.#bytes > RESPONSE_BYTES_MAX)
       this.fail(errorOf('unexpected-response', `the response exceeds ${RESPONSE_BYTES_MAX} bytes`))

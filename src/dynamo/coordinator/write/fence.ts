@@ -9,6 +9,9 @@
 // - In `siblings`, an attempt supersedes nothing that followed its retry, because a timestamp exceeds all in its context.
 //   But it would return as a sibling, so the attempts of a PUT also carry a token with the fence's id. The write that
 //   supersedes the retry then removes the earlier attempts as duplicates (`core/causality/attempts.ts`).
+//
+// A late attempt cannot just take the end of its fence as its timestamp. In `lww` it would bring back a key that was
+// deleted after its retry, once the tombstone is purged.
 
 import { fencedTokenOf } from '../../../core/causality/attempts.ts'
 import { hybridFromMs, type HybridTime, msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
@@ -39,12 +42,17 @@ export function tokenOfFence({ settings }: KeyPlan, { fence, idempotencyKey }: R
   return fencedTokenOf(fence.id)
 }
 
-/** The refusal of an attempt. It has the node's time, from which the client places its next fence or times its retry. */
+/**
+ * The refusal of an attempt. It has the node's time, from which the client places its next fence or times its retry.
+ * `follows` is the timestamp that the attempt would have had to exceed.
+ */
 export function outsideFence(
   { clock, hybrid }: Pick<ReadingDeps, 'clock' | 'hybrid'>,
   plan: KeyPlan,
   outcome: 'not-applied' | 'unknown',
+  follows: HybridTime = 0,
 ): Failure {
-  const nowMs = msFromHybrid(hybrid.read(clock.now()))
-  return { type: 'outside-fence', nowMs, outcome, ...emptyResult(plan, plan.w) }
+  const now = hybrid.read(clock.now())
+  const isKeyAhead = follows > now
+  return { type: 'outside-fence', nowMs: msFromHybrid(now), isKeyAhead, outcome, ...emptyResult(plan, plan.w) }
 }

@@ -106,7 +106,7 @@ function allocateAndWrite(
 
   // 1. Make the version. Refuse it if it is too late for its fence, or if its context would be too large to return.
   const attempt = allocate(deps, name.partition, draft, context, skew?.predecessor)
-  if (attempt === null) return Promise.resolve(outsideFence(deps, plan, 'not-applied'))
+  if (attempt === null) return Promise.resolve(outsideFence(deps, plan, 'not-applied', context.timestamp))
   if (isTooLargeWith(context, attempt.version)) {
     deps.dotAllocator.abandon(name.partition, attempt.version.dot)
     return Promise.resolve({ type: 'context-too-large', ...emptyResult(plan, plan.w) })
@@ -246,7 +246,7 @@ async function reissueIfSuperseded(
     Math.max(version.timestamp, latestKnown(known)),
   )
   const attempt = allocate(deps, plan.name.partition, draft, context, predecessor)
-  if (attempt === null) return outsideFence(deps, plan, 'unknown')
+  if (attempt === null) return outsideFence(deps, plan, 'unknown', context.timestamp)
   const { result, effectivePlan } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
   return {

@@ -198,9 +198,10 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
     case 'outside-fence':
       return {
         code: 'outside-fence',
-        detail:
-          'this attempt cannot get a timestamp between the two times of Quorate-Fence; if nowMs is not past the first, wait for it, and otherwise send the write again with a later second time',
-        fields: { outcome: failure.outcome, nowMs: failure.nowMs },
+        detail: failure.isKeyAhead
+          ? 'the key has a timestamp in the future, beyond the second time of Quorate-Fence; send the write again with 999999999999999 as that time'
+          : 'this attempt cannot get a timestamp between the two times of Quorate-Fence; if nowMs is not past the first, wait for it, and otherwise send the write again with a later second time',
+        fields: { outcome: failure.outcome, nowMs: failure.nowMs, ...(failure.isKeyAhead && { keyAhead: true }) },
       }
     case 'clock-ahead':
       return {

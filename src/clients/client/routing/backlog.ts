@@ -1,0 +1,59 @@
+// Estimates how long a request needs before its node can start it, from what the client has sent and is about to send.
+// The estimate sets the request's fence and time limit, and how long a write is awaited at a node that seems silent.
+//
+// An estimate that is too short makes the client send a write twice, and one that is too long makes a write wait for a
+// failed node. So it is proportional to the load, which leaves it small for an ordinary application.
+
+import type { Endpoint } from './endpoint.ts'
+import type { Topology } from './topology.ts'
+
+/** A new connection takes two round trips, and the client's estimate of the nodes' time and the request half of one each. */
+const ROUND_TRIPS = 3
+/** A node runs 128 operations of a batch at a time, so this allows each about 250 ms. */
+const MS_PER_OPERATION = 2
+/** The bandwidth that is assumed until an upload has shown another, and the least that is assumed: 8 and 1 Mbit/s. */
+const BYTES_PER_MS_ASSUMED = 1000
+const BYTES_PER_MS_MIN = 125
+/** The share of the bandwidth on which the estimate counts. */
+const BANDWIDTH_SHARE = 0.5
+/** A smaller upload proves nothing, because a link may pass it in one burst. */
+const PROOF_BYTES_MIN = 65 << 10
+
+export class Backlog {
+  /** The bytes of the values in all unanswered operations. They share the client's link, whichever node they go to. */
+  valueBytes = 0
+  /** By address, the highest bandwidth of an upload since the last one that was late. */
+  readonly #bytesPerMs = new WeakMap<Endpoint, number>()
+  readonly #topology: Pick<Topology, 'endpoints'>
+
+  constructor(topology: Pick<Topology, 'endpoints'>) {
+    this.#topology = topology
+  }
+
+  /** How long the values may need to cross the link. */
+  uploadMs(endpoint: Endpoint): number {
+    return this.valueBytes / (BANDWIDTH_SHARE * this.#bandwidthOf(endpoint))
+  }
+
+  /** How long a request may take to start, if `operations` are in flight to its node. */
+  delayMs(endpoint: Endpoint, operations: number): number {
+    // An address that has never answered is taken to be as far away as the farthest that has.
+    const distanceMs = endpoint.distanceMs ?? Math.max(0, ...this.#topology.endpoints.map((one) => one.distanceMs ?? 0))
+    return ROUND_TRIPS * distanceMs + Math.max(operations * MS_PER_OPERATION, this.uploadMs(endpoint))
+  }
+
+  /** Records that a request with this many bytes of values has succeeded after `ms`. */
+  noteUpload(endpoint: Endpoint, bytes: number, ms: number): void {
+    if (bytes >= PROOF_BYTES_MIN) this.#bytesPerMs.set(endpoint, Math.max(bytes / ms, this.#bandwidthOf(endpoint)))
+  }
+
+  /** Records that such a request has missed its fence or its time limit. The link may be slower than it seemed. */
+  noteLate(endpoint: Endpoint, bytes: number, ms: number): void {
+    const shown = bytes >= PROOF_BYTES_MIN ? Math.max(bytes / ms, BYTES_PER_MS_MIN) : BYTES_PER_MS_ASSUMED
+    this.#bytesPerMs.set(endpoint, Math.min(shown, this.#bandwidthOf(endpoint)))
+  }
+
+  #bandwidthOf(endpoint: Endpoint): number {
+    return this.#bytesPerMs.get(endpoint) ?? BYTES_PER_MS_ASSUMED
+  }
+}
