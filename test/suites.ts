@@ -63,6 +63,9 @@ export const RELEASE_SUITES: readonly string[] = [
   'test/tooling/ci/release-check.test.ts',
 ]
 
+/** The long files that need a healthy cluster, which the load of other tests would rule out. They run last, and alone. */
+export const QUIET_SUITES: readonly string[] = ['test/system/integration/everyday.test.ts']
+
 /**
  * Files that run one after another in the same process, so that the sources are loaded and optimized once and not
  * for every file. Their tests must leave no mocked module, changed environment, timer or server behind.

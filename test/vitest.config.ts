@@ -7,7 +7,15 @@ import { pathToFileURL } from 'node:url'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
 import { testSeed } from '../scripts/ci/seed.ts'
 import { MUTATED_SOURCES } from '../scripts/mutants/mutant.ts'
-import { ISOLATED_SUITES, QUICK_SUITES, RELEASE_SUITES, SHARING_SUITES, SLOW_SUITES, WORKERS } from './suites.ts'
+import {
+  ISOLATED_SUITES,
+  QUICK_SUITES,
+  QUIET_SUITES,
+  RELEASE_SUITES,
+  SHARING_SUITES,
+  SLOW_SUITES,
+  WORKERS,
+} from './suites.ts'
 
 // A fresh seed is drawn here, so that all workers inherit the same one.
 testSeed()
@@ -15,7 +23,8 @@ testSeed()
 const root = resolve(import.meta.dirname, '..')
 const quick = globSync(QUICK_SUITES, { cwd: root, exclude: SLOW_SUITES })
 const release = globSync(RELEASE_SUITES, { cwd: root })
-const long = globSync('test/**/*.test.ts', { cwd: root, exclude: [...quick, ...release] })
+const quiet = globSync(QUIET_SUITES, { cwd: root })
+const long = globSync('test/**/*.test.ts', { cwd: root, exclude: [...quick, ...release, ...quiet] })
 const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES })
 const isSharing = (file: string): boolean => sharing.includes(file)
 const globalSetup = ['scripts/harness/bundled-command.ts']
@@ -29,6 +38,7 @@ const config: ViteUserConfig = defineConfig({
       { extends: true, test: { name: 'quick-shared', include: quick.filter(isSharing), isolate: false } },
       { extends: true, test: { name: 'long', include: long, exclude: sharing, globalSetup } },
       { extends: true, test: { name: 'long-shared', include: long.filter(isSharing), isolate: false } },
+      { extends: true, test: { name: 'long-quiet', include: quiet, sequence: { groupOrder: 1 } } },
       { extends: true, test: { name: 'release', include: release, exclude: sharing, globalSetup } },
       { extends: true, test: { name: 'release-shared', include: release.filter(isSharing), isolate: false } },
     ],

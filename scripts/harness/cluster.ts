@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { HOST } from '../../src/tools/cli/processes/child-node.ts'
 import { type PortBlock, reservePorts } from '../../src/tools/testing/port-blocks.ts'
+import { type Credentials, writeCredentials } from './credentials.ts'
 import { type Answer, type CallOptions, HttpClient, jsonBody, type Method } from './http-client.ts'
 import { type NodePlan, NodeProcess } from './node-process.ts'
 import type { PortPair } from './ports.ts'
@@ -15,6 +16,12 @@ export interface ClusterOptions {
   readonly nodes?: number
   /** Extra `quorate start` arguments for the initial members. */
   readonly args?: readonly string[]
+  /** Whether the first node starts alone and the others join it one by one, instead of all forming the cluster at once. */
+  readonly grows?: boolean
+  /** Returns the zone of an initial member. */
+  readonly zoneOf?: (index: number) => string
+  /** Whether the initial members have TLS, tokens and a secret. See `Cluster.credentials`. */
+  readonly isSecure?: boolean
   /** Whether the initial members listen on their `respPort` and `sentinelPort`. */
   readonly servesRedis?: boolean
   /** Returns a node's data directory. By default it is inside the cluster's folder. */
@@ -92,6 +99,8 @@ export interface MembersJson {
 
 export class Cluster {
   nodes: readonly NodeProcess[] = []
+  /** What a client of a secure cluster needs. `http` uses them already. */
+  credentials: Credentials | null = null
   readonly http: HttpClient = new HttpClient()
   readonly folder: string = mkdtempSync(join(tmpdir(), 'quorate-torture-'))
   readonly #options: ClusterOptions
@@ -108,7 +117,7 @@ export class Cluster {
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
     const cluster = await Cluster.prepare(options)
     try {
-      await cluster.startNodes(cluster.nodes)
+      await (options.grows ? cluster.#grow() : cluster.startNodes(cluster.nodes))
     } catch (error) {
       await cluster.stop()
       throw error
@@ -118,22 +127,46 @@ export class Cluster {
 
   /** Chooses directories and ports, but starts no node. */
   static async prepare(options: ClusterOptions = {}): Promise<Cluster> {
-    const { nodes: count = 5, args = [], network, addressOf, dirOf } = options
+    const { nodes: count = 5, args = [], network, addressOf, dirOf, zoneOf } = options
     const cluster = new Cluster(options)
+    const security = options.isSecure ? await cluster.#secure() : []
     const placeOf = async (index: number): Promise<PortPair & { readonly host: string }> =>
       network ? { ...STANDARD_PORTS, host: network.hostOf(index) } : (addressOf?.(index) ?? cluster.#reserve())
     const places = await Promise.all(Array.from({ length: count }, (_, index) => placeOf(index)))
     cluster.nodes = places.map(({ host, ...ports }, index) => {
       const name = `node-${index}`
-      const others = places.filter((_, other) => other !== index).map((place) => `${place.host}:${place.peer}`)
-      const formation = others.length > 0 ? ['--join', others.join(','), '--expect', String(count)] : []
-      const flags = ['--host', host, '--peer-host', host, ...formation, '--dev', ...args]
+      const others = places.filter((_, other) => (options.grows ? other < index : other !== index))
+      const flags = ['--host', host, '--peer-host', host]
+      if (others.length > 0) flags.push('--join', others.map((place) => `${place.host}:${place.peer}`).join(','))
+      if (others.length > 0 && !options.grows) flags.push('--expect', String(count))
+      if (zoneOf) flags.push('--zone', zoneOf(index))
+      flags.push('--dev', ...security, ...args)
       if (options.servesRedis)
         flags.push('--resp-port', String(ports.client + 2), '--sentinel-port', String(ports.client + 3))
       const plan = { ...cluster.#planOf(name, name), host, ...(network && { startedBy: network.startedBy(index) }) }
       return NodeProcess.at(name, ports, dirOf?.(index) ?? join(cluster.folder, name), flags, plan)
     })
+    if (options.isSecure) for (const node of cluster.nodes) node.scheme = 'https'
     return cluster
+  }
+
+  /** Creates the credentials, and returns the flags with which a node requires them. */
+  async #secure(): Promise<readonly string[]> {
+    const { flags, ...credentials } = await writeCredentials(this.folder)
+    this.credentials = credentials
+    await this.http.useCredentials(credentials.token, credentials.ca)
+    return flags
+  }
+
+  /** Starts each node once the join of the one before it is complete. */
+  async #grow(): Promise<void> {
+    const planned = this.nodes
+    this.nodes = []
+    for (const node of planned) {
+      this.nodes = [...this.nodes, node]
+      await this.startNodes([node])
+      await this.untilStable()
+    }
   }
 
   async #reserve(): Promise<PortPair & { readonly host: string }> {
@@ -335,6 +368,11 @@ export class Cluster {
   async cut(pairs: readonly (readonly [string, string])[]): Promise<void> {
     const change = jsonBody({ cut: pairs }, { 'quorate-forwarded': '?1' })
     for (const node of this.nodes) if (node.running) await this.call(node, 'PUT', '/v1/dev/links', change)
+  }
+
+  /** Makes the round trip between any two nodes take this long. */
+  async setDistance(roundTripMs: number): Promise<void> {
+    await this.call(this.node(0), 'PUT', '/v1/dev/links', jsonBody({ delayMs: roundTripMs / 2 }))
   }
 
   /** Waits until no node reports another as unreachable. */
