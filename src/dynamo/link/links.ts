@@ -252,6 +252,10 @@ export class PeerLinks implements Peers {
     return this.#unattached.slowMembers.silent
   }
 
+  get distances(): ReadonlyMap<string, number> {
+    return this.#unattached.slowMembers.distances
+  }
+
   get unwritable(): ReadonlySet<string> {
     return this.#unattached.slowMembers.unwritable
   }

@@ -10,6 +10,8 @@
 // Heartbeats also say whether their sender is unwritable, which no round trip would show, and whether it has callers.
 // Older nodes ignore those bits.
 
+import { RoundTrips, unevenDistances } from './distances.ts'
+
 /** The bits of a heartbeat's `slowness`. */
 const RECEIVER_IS_SLOW = 1
 const SENDER_IS_SLOW = 2
@@ -24,7 +26,7 @@ const FACTOR = 4
  * intervals: 20 and 200 ms by default.
  */
 const MARGIN = 0.04
-const DISTANCE_MAX = 0.4
+const BASELINE_MAX = 0.4
 
 /** The latest delays, in milliseconds. */
 class Delays {
@@ -49,10 +51,11 @@ class Delays {
 
 interface Peer {
   readonly incarnation: string
-  /** The round trips, less `distanceMs`. */
+  /** The round trips, less `baselineMs`. */
   readonly delays: Delays
-  /** The shortest round trip. */
-  distanceMs: number
+  /** The shortest round trip since the peer started. */
+  baselineMs: number
+  readonly roundTrips: RoundTrips
   sampledAt: number
   isFoundSlow: boolean
   /** The `slowness` of its last heartbeat. */
@@ -70,6 +73,8 @@ export class SlowMembers {
   declared: ReadonlySet<string> = new Set()
   /** The peers that are slow or may be. They are probed more often, to get more samples. */
   watched: ReadonlySet<string> = new Set()
+  /** See `Peers.distances`. */
+  distances: ReadonlyMap<string, number> = new Map()
   /** The linked peers that say that they cannot store writes, and this node if it cannot. */
   readonly unwritable: Set<string> = new Set()
   /** Whether this node has callers to which the backups and imports of all nodes give way. */
@@ -90,9 +95,15 @@ export class SlowMembers {
    */
   addPeer(member: string, incarnation: string): void {
     if (this.#known.get(member)?.incarnation === incarnation) return
-    const distanceMs = DISTANCE_MAX * this.#heartbeatMs
-    const delays = new Delays()
-    this.#known.set(member, { incarnation, delays, distanceMs, sampledAt: -Infinity, isFoundSlow: false, slowness: 0 })
+    this.#known.set(member, {
+      incarnation,
+      delays: new Delays(),
+      baselineMs: BASELINE_MAX * this.#heartbeatMs,
+      roundTrips: new RoundTrips(),
+      sampledAt: -Infinity,
+      isFoundSlow: false,
+      slowness: 0,
+    })
   }
 
   /** Records a round trip. Overlapping round trips measure the same stall, so only the first counts. */
@@ -100,8 +111,9 @@ export class SlowMembers {
     const peer = this.#known.get(member)
     if (peer === undefined || sentAt < peer.sampledAt) return
     peer.sampledAt = now
-    peer.distanceMs = Math.min(peer.distanceMs, now - sentAt)
-    peer.delays.add(now - sentAt - peer.distanceMs)
+    peer.baselineMs = Math.min(peer.baselineMs, now - sentAt)
+    peer.delays.add(now - sentAt - peer.baselineMs)
+    peer.roundTrips.add(now - sentAt)
   }
 
   noteSlowness(member: string, slowness: number): void {
@@ -179,6 +191,7 @@ export class SlowMembers {
     this.avoided = peers.union(this.silent)
     this.declared = declared
     this.watched = watched
+    this.distances = unevenDistances(this.#known.entries().filter(([member]) => linked.has(member)))
   }
 
   #delaysOf(members: readonly string[]): Delays[] {

@@ -11,7 +11,7 @@ import {
   requestFailureOf,
   orFailure,
 } from '../../dynamo/coordinator/replicas/replica-answers.ts'
-import { slowLast } from '../../dynamo/coordinator/read/read-targets.ts'
+import { nearFirst, type ReadOrigin } from '../../dynamo/coordinator/read/read-targets.ts'
 import type { Queued } from '../../dynamo/coordinator/replicas/replica-batches.ts'
 import type { AtomicPayload, Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import {
@@ -85,6 +85,7 @@ export class PaxosRound implements AcceptingRound {
   /** The primary replicas; during a membership change, both the old and the new ones. */
   readonly acceptors: readonly string[]
   readonly self: string
+  readonly settings: ReadOrigin['settings']
   readonly deadlineAt: number
   readonly trace: string | null
   readonly #deps: PaxosRoundDeps
@@ -101,11 +102,13 @@ export class PaxosRound implements AcceptingRound {
   constructor(deps: PaxosRoundDeps, view: ClusterView, name: KeyName, deadlineAt: number, trace: string | null) {
     const { bucket, key, partition } = name
     const { ring, membersDigest } = view
+    const { settings, version } = view.settingsOf(bucket)
     this.#deps = deps
     this.self = view.self
     this.deadlineAt = deadlineAt
     this.trace = trace
-    this.address = { bucket, key, partition, membersDigest, settingsVersion: view.settingsOf(bucket).version }
+    this.settings = settings
+    this.address = { bucket, key, partition, membersDigest, settingsVersion: version }
     this.primaries = ring.quorumsOf(partition)
     this.acceptors = ring.primaries(partition)
   }
@@ -124,12 +127,15 @@ export class PaxosRound implements AcceptingRound {
     const isAcceptor = acceptors.includes(this.self)
     const stored = isAcceptor ? acceptor.held(this.address) : null
     const own = stored ?? NOTHING_HELD
-    const others = slowLast(acceptors, replicas.slow).filter((member) => member !== this.self && canAsk(member))
+    const majority = majorityOf(acceptors.length)
+    const others = nearFirst(replicas, this, acceptors, majority).filter(
+      (member) => member !== this.self && canAsk(member),
+    )
     const inReach = isAcceptor ? [this.self, ...others] : others
     // A copied register does not count as a vote, and a membership change needs two majorities. Otherwise a bare
     // majority can settle the read.
     const mayMajoritySuffice = primaries.others === null && own.isVote
-    const needed = mayMajoritySuffice ? majorityOf(acceptors.length) : inReach.length
+    const needed = mayMajoritySuffice ? majority : inReach.length
     const first = asksAll ? inReach : inReach.slice(0, needed)
     const request = this.#prepareRequest('read', NO_BALLOT, own)
     const asked: string[] = []

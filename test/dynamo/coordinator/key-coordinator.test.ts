@@ -67,6 +67,7 @@ async function putWhile(
     ),
     reachable: () => true,
     slow: new Set(),
+    distances: new Map(),
     unwritable: new Set(),
     onChange: () => () => {},
     write: (member, _hintFor, request) => {
@@ -212,6 +213,7 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
       ),
       reachable: () => true,
       slow: new Set(),
+      distances: new Map(),
       unwritable: new Set(),
       onChange: () => () => {},
       write: (member, _hintFor, request) =>

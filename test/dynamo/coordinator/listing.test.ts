@@ -65,7 +65,13 @@ function depsOf(answer: Answer, older: readonly string[] = [], keysHere = 0): Li
     fanOuts: new SharedFanOuts(STILL_CLOCK, 250),
     recordsHere: () => keysHere,
     featureLevels: membersAt((member) => (older.includes(member) ? 1 : FEATURE_LEVEL), older),
-    replicas: { reachable: () => true, slow: new Set(), unwritable: new Set(), call } as unknown as Replicas,
+    replicas: {
+      reachable: () => true,
+      slow: new Set(),
+      distances: new Map(),
+      unwritable: new Set(),
+      call,
+    } as unknown as Replicas,
     listHere: async (ask, budgetMs) => answer(VIEW.self, ask, budgetMs),
   }
   return deps as ListingDeps

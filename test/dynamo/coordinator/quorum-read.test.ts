@@ -50,6 +50,7 @@ test('a read is repeated as soon as one primary refuses the write-back, without 
   const replicas: Played = {
     reachable: () => true,
     slow: new Set(),
+    distances: new Map(),
     unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, deadlineAt, done) => {
@@ -93,6 +94,7 @@ test('a fallback that holds only purged versions does not count towards the answ
   const replicas: Played = {
     reachable: (member) => member !== 'z',
     slow: new Set(),
+    distances: new Map(),
     unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
@@ -128,6 +130,7 @@ test('a read is repeated if a fallback answers before a primary, with a version 
   const replicas: Played = {
     reachable: () => true,
     slow: new Set(),
+    distances: new Map(),
     unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
@@ -172,6 +175,7 @@ describe('when the only primary within reach refuses the version of a hint', () 
     const replicas: Played = {
       reachable: (member) => fallbacks.includes(member),
       slow: new Set(),
+      distances: new Map(),
       unwritable: new Set(),
       onChange: () => () => {},
       read: (member, _question, _deadlineAt, done) => {
@@ -236,6 +240,7 @@ test.each([
   const replicas: Played = {
     reachable: (member) => member === 'fallback',
     slow: new Set(),
+    distances: new Map(),
     unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
@@ -266,6 +271,7 @@ test.each([
     const replicas: Played = {
       reachable: () => true,
       slow: new Set(),
+      distances: new Map(),
       unwritable: new Set(),
       onChange: () => () => {},
       read: (_member, { expect: known }, _deadlineAt, done) =>
@@ -300,6 +306,7 @@ test('the best-effort read before a write lowers its R when N falls below it', a
   const replicas: Played = {
     reachable: () => true,
     slow: new Set(),
+    distances: new Map(),
     unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {

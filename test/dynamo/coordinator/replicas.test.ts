@@ -63,6 +63,7 @@ function replicasOver(
     },
     reachable: () => true,
     slow: new Set(),
+    distances: new Map(),
     silent: new Set(),
     declaredSlow: new Set(),
     lastHeardAt: () => 0,

@@ -113,6 +113,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
       ask,
       reachable,
       slow: new Set(),
+      distances: new Map(),
       silent: new Set(),
       unwritable: new Set(script.unwritable),
       onChange: () => () => {},

@@ -19,6 +19,7 @@ export function fakePeers(answer: (member: string, request: Request) => FakeAnsw
     },
     reachable: () => true,
     slow: new Set(),
+    distances: new Map(),
     silent: new Set(),
     declaredSlow: new Set(),
     lastHeardAt: () => 0,

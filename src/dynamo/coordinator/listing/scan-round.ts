@@ -1,7 +1,8 @@
 // Reads a range of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first,
-// then in preference order, and unwritable members last. It replaces any that fails or is slow. A member gets one request
-// for all of its partitions; without `scan` it gets one per partition. A listing in key order must hear from all
-// partitions to list any key. A round that counts asks in the same way, but compares whole partitions instead of keys.
+// then in preference order, and distant, slow and unwritable members last. It replaces any that fails or is slow. A member
+// gets one request for all of its partitions; without `scan` it gets one per partition. A listing in key order must hear
+// from all partitions to list any key. A round that counts asks in the same way, but compares whole partitions instead of
+// keys.
 //
 // If the page has values, the first replica of each partition sends them, and the others send only digests.
 //
@@ -22,6 +23,7 @@ import {
   type ScanRequest,
 } from '../../../support/protocol/listing-messages.ts'
 import { overlapOfWrites } from './deletion-quorums.ts'
+import { nearFirst, type Responsiveness } from '../read/read-targets.ts'
 import { QuorumRound } from '../replicas/fan-out.ts'
 import { labelOf } from '../replicas/forwarding.ts'
 import { failWith, isStale, type RequestFailure } from '../replicas/replica-answers.ts'
@@ -31,7 +33,7 @@ import { listedBytes, type PageMemory } from './page-memory.ts'
 import { comparePositions, isValidReply, keyOrder, type Order, partitionAt, startOf } from './scan-order.ts'
 
 export interface ScanDeps {
-  readonly replicas: Pick<Replicas, 'slow' | 'unwritable' | 'reachable' | 'call'>
+  readonly replicas: Responsiveness & Pick<Replicas, 'call'>
   readonly featureLevels: FeatureSupport
   readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanReply | RequestFailure>
 }
@@ -118,8 +120,8 @@ interface OpenScan {
 }
 
 /** The order in which the replicas of a partition are asked. An `unusable` one is never asked. */
-const RANKS = ['self', 'peer', 'slow', 'unwritable-self', 'unwritable-peer'] as const
-type Rank = (typeof RANKS)[number] | 'unusable'
+const RANKS = ['self', 'peer', 'slow', 'unwritable-self', 'unwritable-peer', 'unusable'] as const
+type Rank = (typeof RANKS)[number]
 
 const PARTITIONS_MAX = 4096
 /** The most partitions per round while a reachable member is so old that it needs a request for each. */
@@ -358,10 +360,14 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
 
   /** Chooses further replicas for the partitions that need them, and counts them as asked. */
   #assignPartitions(): Map<string, Assignment> {
-    const { required, isSalvage } = this.#plan
+    const { required, isSalvage, view, query } = this.#plan
+    const origin = { self: view.self, settings: view.settingsOf(query.bucket).settings }
     const rankOf = memoized((member: string) => this.#rankOf(member))
     // Partitions with the same replicas share their `readers`, so those are ranked once.
-    const orderOf = memoized((readers: readonly string[]) => askingOrder(readers.map(rankOf)))
+    const orderOf = memoized((readers: readonly string[]) => {
+      const byDistance = nearFirst(this.#deps.replicas, origin, readers, required)
+      return byRank(byDistance, rankOf).map((member) => readers.indexOf(member))
+    })
     const assigned = new Map<string, Assignment>()
     for (const tally of this.#tallies) {
       if (this.#needsReplica(tally)) this.#assign(tally, orderOf(tally.readers), assigned)
@@ -483,13 +489,10 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
   }
 }
 
-/** The indexes of the replicas with these ranks, in the order in which they are asked. */
-function askingOrder(ranks: readonly Rank[]): number[] {
-  const order: number[] = []
-  for (const rank of RANKS) {
-    for (let at = 0; at < ranks.length; at++) if (ranks[at] === rank) order.push(at)
-  }
-  return order
+/** Sorts the members by rank, without the unusable ones. Those of one rank keep their order. */
+function byRank(members: readonly string[], rankOf: (member: string) => Rank): string[] {
+  const usable = members.filter((member) => rankOf(member) !== 'unusable')
+  return usable.sort((a, b) => RANKS.indexOf(rankOf(a)) - RANKS.indexOf(rankOf(b)))
 }
 
 function memoized<Key, Value>(compute: (key: Key) => Value): (key: Key) => Value {

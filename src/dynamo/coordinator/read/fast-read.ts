@@ -21,7 +21,7 @@ import type { FanOut, Timed } from '../replicas/fan-out.ts'
 import { FastReadRequest } from './fast-read-request.ts'
 import { type KeyPlan, keyNameIn } from '../plan.ts'
 import { afterFastAnswer, type FastReadState } from './read-decisions.ts'
-import { asksAll, lastResorts, slowLast, without } from './read-targets.ts'
+import { asksAll, distantAmong, lastResorts, slowLast, without } from './read-targets.ts'
 import type { ReadingDeps } from './quorum-read.ts'
 import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './round-after-fast-read.ts'
@@ -157,10 +157,12 @@ class FastRead extends FastReadRequest implements Timed {
     // Reads that start together prefer the same peer, so that they share one message.
     const preferred = rules.quorum === 1 ? undefined : deps.replicas.preferredReader
     const { slow } = deps.replicas
+    const distant = distantAmong(deps.replicas, plan, this.primaries, rules.quorum)
     let asked = this.#agreeing
-    const asksPreferred = preferred !== undefined && this.primaries.includes(preferred) && !slow.has(preferred)
+    const asksPreferred =
+      preferred !== undefined && this.primaries.includes(preferred) && !slow.has(preferred) && !distant.has(preferred)
     if (asked < width && asksPreferred && this.#tryAsk(preferred)) asked++
-    for (const member of slowLast(this.primaries, slow)) {
+    for (const member of slowLast(slowLast(this.primaries, distant), slow)) {
       if (asked >= width) break
       if (member === plan.self || this.hasAsked(member)) continue
       if (this.#tryAsk(member)) asked++

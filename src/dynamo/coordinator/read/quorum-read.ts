@@ -27,7 +27,7 @@ import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from '../plan.t
 import { afterRound, afterWriteBack, beforeAnswer } from './read-decisions.ts'
 import type { ReadRoundResult } from './read-result.ts'
 import { mergeOfPrimaries, type OnLate, type ReadableReplicas, ReadRound, type ReadRoundParams } from './read-round.ts'
-import { asksAll, lastResorts, readOrder, type ReadTargetDeps, slowLast, without } from './read-targets.ts'
+import { asksAll, lastResorts, nearFirst, readOrder, type ReadTargetDeps, without } from './read-targets.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import {
   writeBackPastFullDisks,
@@ -142,7 +142,7 @@ function setUpRound(deps: ReadingDeps, plan: KeyPlan, round: number): RoundSetup
     membersDigest: clusterView()?.membersDigest,
     fanOut: fanOuts.get(plan.deadlineAt, startedAt),
     replicas,
-    primaries: slowLast(readOrder(deps, plan), replicas.slow),
+    primaries: nearFirst(replicas, plan, readOrder(deps, plan), plan.r),
     askAll: round > 1 || asksAll(deps, plan),
   }
 }

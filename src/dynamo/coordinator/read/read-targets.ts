@@ -1,7 +1,9 @@
 // Chooses the order in which a read asks the primary replicas, and whether it asks all of them. Reads that start in the
 // same turn of the event loop make the same choice where they can, so that they share one batch.
 
+import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
 import type { Random } from '../../../support/ports/random.ts'
+import { isClearlyFarther } from '../../link/distances.ts'
 import type { KeyPlan } from '../plan.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 
@@ -13,8 +15,8 @@ export interface ReadTargetDeps {
 }
 
 /**
- * The order in which to ask the primaries. The local replica is asked first, unless it is one of the `lastResorts`. A
- * read at R=1 uses the preference order.
+ * The order in which to ask primaries that are equally near. The local replica is asked first, unless it is one of the
+ * `lastResorts`. A read at R=1 uses the preference order.
  */
 export function readOrder({ replicas, random }: ReadTargetDeps, plan: KeyPlan): readonly string[] {
   const { primaries, r, options } = plan
@@ -27,6 +29,51 @@ export function readOrder({ replicas, random }: ReadTargetDeps, plan: KeyPlan): 
 /** Moves the slow members to the end, and keeps the order otherwise. */
 export function slowLast(members: readonly string[], slow: ReadonlySet<string>): readonly string[] {
   return slow.size === 0 ? members : members.toSorted((a, b) => Number(slow.has(a)) - Number(slow.has(b)))
+}
+
+/** What this node knows of how soon each member answers. */
+export type Responsiveness = Pick<Replicas, 'distances' | 'slow' | 'unwritable' | 'reachable'>
+
+/** The node that reads, and the bucket's settings. */
+export interface ReadOrigin {
+  readonly self: string
+  readonly settings: Pick<BucketSettings, 'eviction'>
+}
+
+const NONE_DISTANT: ReadonlySet<string> = new Set()
+
+/**
+ * The primaries that are clearly farther than each of the best `quorum`, so that a read would wait longer if it asked
+ * them. All others keep their order, and so their share of the reads. A peer that is not measured is not distant, and
+ * makes no other peer distant.
+ *
+ * A bucket with eviction has none. Its replicas may hold different keys, so its reads keep to the preference order.
+ */
+export function distantAmong(
+  replicas: Responsiveness,
+  { self, settings }: ReadOrigin,
+  primaries: readonly string[],
+  quorum: number,
+): ReadonlySet<string> {
+  const { distances } = replicas
+  if (distances.size === 0 || settings.eviction) return NONE_DISTANT
+  const distanceOf = (member: string): number => (member === self ? 0 : (distances.get(member) ?? Infinity))
+  const nearestFirst = primaries
+    .filter((member) => replicas.reachable(member))
+    .sort((a, b) => distanceOf(a) - distanceOf(b))
+  const best = slowLast(slowLast(nearestFirst, replicas.slow), replicas.unwritable).slice(0, quorum)
+  const quorumMs = Math.max(0, ...best.map(distanceOf))
+  return new Set(primaries.filter((member) => isClearlyFarther(distances.get(member) ?? 0, quorumMs)))
+}
+
+/** Moves the distant primaries to the end, and the slow ones behind them. */
+export function nearFirst(
+  replicas: Responsiveness,
+  origin: ReadOrigin,
+  primaries: readonly string[],
+  quorum: number,
+): readonly string[] {
+  return slowLast(slowLast(primaries, distantAmong(replicas, origin, primaries, quorum)), replicas.slow)
 }
 
 const NOBODY: readonly string[] = []

@@ -8,7 +8,7 @@ import type { AdoptableRequests } from './adoptable-requests.ts'
 import type { RequestBatch } from '../request-batch.ts'
 import { FanOut } from '../replicas/fan-out.ts'
 import type { ReadableReplicas } from './read-round.ts'
-import { lastResorts, slowLast } from './read-targets.ts'
+import { lastResorts, nearFirst } from './read-targets.ts'
 import type { SetUpRound } from './quorum-read.ts'
 import type { Expectation, ReadAnswer } from '../replicas/replica-answers.ts'
 
@@ -17,7 +17,8 @@ export type SentReads = Pick<AdoptableRequests<ReadAnswer>, 'hasAsked' | 'adopt'
 
 /** Sets up the round that continues a fast read. It keeps the batch's start time and the replicas already chosen. */
 export function roundAfterFastRead(sent: SentReads, { startedAt, view }: RequestBatch): SetUpRound {
-  return ({ clock, hedgeMs, replicas }, { primaries, self, r, deadlineAt }) => {
+  return ({ clock, hedgeMs, replicas }, plan) => {
+    const { primaries, self, r, deadlineAt } = plan
     const readsOwn = !lastResorts(replicas, self, primaries, r).includes(self)
     const asked = primaries.filter((primary) => (primary === self ? readsOwn : sent.hasAsked(primary)))
     const askedFirst = (a: string, b: string): number => Number(sent.hasAsked(b)) - Number(sent.hasAsked(a))
@@ -27,7 +28,7 @@ export function roundAfterFastRead(sent: SentReads, { startedAt, view }: Request
       // The round needs a timer of its own, because the batch's hedge delay may have passed.
       fanOut: new FanOut(clock, deadlineAt, hedgeMs, replicas.hedges, startedAt),
       replicas: adopting(sent, replicas),
-      primaries: slowLast(primaries, replicas.slow).toSorted(askedFirst),
+      primaries: nearFirst(replicas, plan, primaries, r).toSorted(askedFirst),
       askAll: asked.length > r,
     }
   }

@@ -13,7 +13,7 @@ import type { KeyPlan } from '../plan.ts'
 import { allowsStrict, chooseWriteBack } from './read-decisions.ts'
 import type { ReadRoundResult, WrittenBack } from './read-result.ts'
 import { quorumCall } from '../replicas/quorum-call.ts'
-import { slowLast } from './read-targets.ts'
+import { nearFirst } from './read-targets.ts'
 import type { Answered, WriteAnswer } from '../replicas/replica-answers.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 
@@ -161,9 +161,10 @@ export function writeBackToOthers(
   if (isStreamed) for (const primary of primaries) if (!plan.primaries.includes(primary)) agreeing.add(primary)
   const missing = needed - primaries.filter((primary) => agreeing.has(primary)).length
   if (missing <= 0 || keyState.versions.length === 0) return Promise.resolve(true)
-  const left = slowLast(primaries, deps.replicas.slow)
-    .filter((primary) => !agreeing.has(primary))
-    .sort((a, b) => Number(b === plan.self) - Number(a === plan.self))
+  const behind = primaries.filter((primary) => !agreeing.has(primary))
+  const left = nearFirst(deps.replicas, plan, behind, missing).toSorted(
+    (a, b) => Number(b === plan.self) - Number(a === plan.self),
+  )
   const isEnough = (answers: ReadonlyMap<string, WriteAnswer>): boolean => countHolding(answers) >= missing
   const targets = { first: left.slice(0, missing), reserve: left.slice(missing) }
   return repairUntil(deps, plan, keyState, targets, isEnough).then(isEnough)

@@ -101,6 +101,11 @@ export class Replicas implements Caller {
     return this.#deps.peers.declaredSlow
   }
 
+  /** See `Peers.distances`. */
+  get distances(): ReadonlyMap<string, number> {
+    return this.#deps.peers.distances
+  }
+
   /** See `Peers.unwritable`. */
   get unwritable(): ReadonlySet<string> {
     return this.#deps.peers.unwritable
