@@ -132,11 +132,11 @@ members() {
     { echo "The cluster has no member on the host $host. Run \`quorate cluster\` to list the members." >&2 && return 1; }
 }
 
-# leave HOST: makes the members on a host hand over their data, and then removes the host's label. Until then Swarm may
+# leave HOST [OPTION…]: makes the members on a host hand over their data, and then removes the host's label. Until then Swarm may
 # restart a node that has left, which exits again and does no harm.
 leave() {
   local names
-  names=$(members "$@") && quorate cluster leave $names --wait || return
+  names=$(members "$@") && quorate cluster leave $names --wait "${@:2}" || return
   retry docker node update --label-rm quorate "$1"
 }
 

@@ -140,6 +140,7 @@ test('a redeployment stops at a zone whose update is paused', () => {
 test('leave, replace and remove act on every member of a host, and on no other', () => {
   const ends = ['', '.p10', '.p2']
   expect(run('leave a.1').changes).toEqual(['leave a.1 a.1.p10 a.1.p2 --wait', 'node update --label-rm quorate a.1'])
+  expect(run('leave a.1 --force').changes[0]).toBe('leave a.1 a.1.p10 a.1.p2 --wait --force')
   expect(run('replace a.1 c --force').changes).toEqual(ends.map((end) => `replace a.1${end} --with c${end} --force`))
   expect(run('remove a.1 --force').changes).toEqual(ends.map((end) => `remove a.1${end} --force`))
 })
