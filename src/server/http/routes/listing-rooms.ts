@@ -11,6 +11,9 @@ import { type Reservation, Semaphore } from '../../../support/semaphore.ts'
 import { BUILDING_BYTES_MAX, GROWN_PAGES_BYTES_MAX, PAGE_ROOM_BYTES_MIN } from '../limits.ts'
 import { SendPacer } from '../responses/send-pacer.ts'
 
+/** A value is copied as text, as JSON and as a part of the body. */
+const COPIES_WHILE_BUILDING = 3
+
 const TIMERS = {
   after(delayMs: number, callback: () => void) {
     const timer = setTimeout(callback, delayMs)
@@ -28,14 +31,15 @@ export interface PageRoom extends Disposable {
 export class PageRooms {
   readonly #building = new Semaphore(BUILDING_BYTES_MAX)
   readonly #pacer = new SendPacer()
-  #lastPageBytes = 0
+  /** The room of the page that ended last, which is the guess for the next one. */
+  #lastPageBytes = PAGE_ROOM_BYTES_MIN
 
   /** Resolves with null if there was no room within `waitMs`. */
   async reserve(wanted: number, waitMs: number): Promise<PageRoom | null> {
     const bytes = Math.max(PAGE_ROOM_BYTES_MIN, wanted)
     const reservation = await this.#building.reserveWithin(bytes, waitMs, TIMERS)
     if (reservation === null) return null
-    await this.#pacer.turnFor(this.#lastPageBytes)
+    await this.#pacer.turnFor(COPIES_WHILE_BUILDING * (this.#lastPageBytes - PAGE_ROOM_BYTES_MIN))
     return this.#roomOf(reservation, bytes)
   }
 
