@@ -102,3 +102,11 @@ test.each(WITH_VALUES)('a page with %s that outgrows its room on a full node is 
   const refused = (await answers).filter(({ body }) => body.length < LARGE_BYTES)
   expect(new Set(refused.map(({ statusCode }) => statusCode))).toEqual(new Set([429]))
 })
+
+test('a read that ends after its page has failed takes no room', async () => {
+  const rooms = new PageRooms()
+  const failed = await rooms.reserve(0, 0)
+  failed?.[Symbol.dispose]()
+  failed?.resize(PAGE_BYTES_MAX)
+  expect(await rooms.reserve(BUILDING_BYTES_MAX, 0)).not.toBeNull()
+})

@@ -23,7 +23,7 @@ const TIMERS = {
 
 export interface PageRoom extends Disposable {
   readonly bytes: number
-  /** Whether `resize` has returned false, as it then always does. */
+  /** Set once `resize` has returned false or the room is disposed of. `resize` then has no effect. */
   readonly isRefused: boolean
   resize(bytes: number): boolean
 }
@@ -56,6 +56,8 @@ export class PageRooms {
         return true
       },
       [Symbol.dispose]: () => {
+        // The other reads of a page that has failed may still be running.
+        room.isRefused = true
         this.#lastPageBytes = room.bytes
         reservation[Symbol.dispose]()
       },
