@@ -140,6 +140,10 @@ export const LEVEL_OF = {
   fencedWrites: 8,
   /** The reply about a member's stalls has findings instead of sentences. */
   findings: 8,
+
+  // Release 0.10.0.
+  /** The balanced order of primaries. An older node always uses the order of placement. */
+  balancedOrder: 9,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

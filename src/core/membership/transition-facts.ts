@@ -37,6 +37,8 @@ export interface Facts {
   readonly cancellations: ReadonlyMap<string, number>
   readonly writeOffs: WriteOffs
   readonly reopenings: ReopeningStages
+  /** How often the order of the preference lists has been switched (`order-switch.ts`). */
+  readonly orderSwitches: number
 }
 
 /**
@@ -51,8 +53,9 @@ const CANCELLATION = 0
  * rollback.
  */
 const WRITE_OFF = 'write-off '
-/** The stages of reopened transitions are encoded in the same way, and for the same reason. */
+/** The stages of reopened transitions and the switches of the order are encoded in the same way, for the same reason. */
 const REOPENED = 'reopened '
+const ORDER_SWITCHES = 'order switches'
 
 export function encodeFacts(facts: Facts): Buffer {
   const { initialMembers, agreed, committed, proposals, cancellations, writeOffs } = facts
@@ -66,6 +69,8 @@ export function encodeFacts(facts: Facts): Buffer {
     })
   for (const [transition, stage] of facts.reopenings)
     acks.set(REOPENED + transition, { transition, step: 'has-all-data', of: '', revision: stage })
+  if (facts.orderSwitches > 0)
+    acks.set(ORDER_SWITCHES, { transition: 0, step: 'has-all-data', of: '', revision: facts.orderSwitches })
   const writer = new ByteWriter(1024)
   const writeChange = (change: Change): void => writer.text(textOf(change))
   writer.list(initialMembers.ringMembers, ({ name, weight, zone }) => writeChange({ type: 'set', name, weight, zone }))
@@ -113,17 +118,20 @@ export function readFacts(reader: ByteReader): Facts {
   const acks = new Map<string, StepAck>()
   const writeOffs = new Map<string, WriteOff>()
   const reopenings = new Map<number, number>()
+  let orderSwitches = 0
   for (let left = reader.count(1); left > 0; left--) {
     const name = reader.text()
     const ack = readAck(reader)
     if (name.startsWith(WRITE_OFF))
       writeOffs.set(name.slice(WRITE_OFF.length), writeOffOf(ack.transition, ack.revision))
     else if (name.startsWith(REOPENED)) reopenings.set(ack.transition, stageIn(ack))
+    else if (name === ORDER_SWITCHES) orderSwitches = ack.revision
     else acks.set(name, ack)
   }
   if (ringMembers.length === 0 || committed > agreed.length || agreed.length > committed + 1)
     throw new MalformedBytes('invalid membership history')
-  return { initialMembers: { ringMembers }, agreed, committed, proposals, acks, cancellations, writeOffs, reopenings }
+  const initialMembers = { ringMembers }
+  return { initialMembers, agreed, committed, proposals, acks, cancellations, writeOffs, reopenings, orderSwitches }
 }
 
 function stageIn({ transition, revision }: StepAck): number {

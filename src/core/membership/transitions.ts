@@ -78,7 +78,7 @@ export class Transitions {
    * that the next transition removes is no longer awaited once it has acknowledged its data, or during a reopening.
    */
   readonly participants: readonly string[]
-  /** Equal on two members iff they route, serve and store keys in the same way. */
+  /** Equal on two members iff they use the same replicas for reading, writing and storing each key. */
   readonly digest: string
 
   constructor(facts: Facts) {
@@ -124,6 +124,7 @@ export class Transitions {
       cancellations: new Map(),
       writeOffs: new Map(),
       reopenings: new Map(),
+      orderSwitches: 0,
     })
   }
 
@@ -195,6 +196,15 @@ export class Transitions {
 
   writeOff(storage: string, writeOff: WriteOff): Transitions {
     return this.#with({ writeOffs: mergeWriteOffs(this.writeOffs, new Map([[storage, writeOff]])) })
+  }
+
+  get orderSwitches(): number {
+    return this.#facts.orderSwitches
+  }
+
+  /** Changes between the order of placement and the balanced order (`order-switch.ts`). */
+  switchOrder(): Transitions {
+    return this.#with({ orderSwitches: this.orderSwitches + 1 })
   }
 
   /**
@@ -489,7 +499,8 @@ export class Transitions {
     const writeOffs = mergeWriteOffs(mine.writeOffs, theirs.writeOffs)
     const reopenings = mergeStages(mine.reopenings, theirs.reopenings)
     const hasNews = later.length > 0 || writeOffs !== mine.writeOffs || reopenings !== mine.reopenings
-    if (!hasNews && this.#hasChangesOf(other)) return this
+    const orderSwitches = Math.max(mine.orderSwitches, theirs.orderSwitches)
+    if (!hasNews && orderSwitches === mine.orderSwitches && this.#hasChangesOf(other)) return this
     const acks = new Map([...mine.acks, ...later])
     const agreed = (theirs.agreed.length > mine.agreed.length ? theirs : mine).agreed.map(
       (changes, i) => withMoreRemovals(mine.agreed[i] ?? changes, theirs.agreed[i]) ?? changes,
@@ -511,6 +522,7 @@ export class Transitions {
       cancellations,
       writeOffs,
       reopenings,
+      orderSwitches,
     })
   }
 

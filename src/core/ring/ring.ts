@@ -1,6 +1,6 @@
 // The ring as other modules use it, with member names instead of indexes and the effective replication factor. During a
 // membership change a partition may have old and new primary replicas: both sets take writes, and one serves reads. A
-// ring is immutable, and rings with the same history and Q give the same answers on every node.
+// ring is immutable, and rings with the same history, order and Q give the same answers on every node.
 
 import { invariant, QuorateError } from '../../errors.ts'
 import { compareHash64, hash64 } from '../hash64.ts'
@@ -9,6 +9,7 @@ import { isPartitionCount, keyHash, partitionOfHash } from './key-hash.ts'
 import { partitionId, partitionOf, replicationOf, REPLICAS_MAX } from './partition.ts'
 import type { PartitionId } from './partition.ts'
 import { placementBytes, placementOf, placementSteps, type RingLayout } from './placement.ts'
+import { balancedOrder, isSkewed } from './primary-order.ts'
 import type { RingMember } from './shares.ts'
 
 /** The layout that the ring is changing to. */
@@ -36,21 +37,33 @@ export class Ring {
   /** Null if no membership change is in progress. */
   readonly pending: PendingLayout | null
   readonly #history: readonly RingLayout[]
+  readonly #orderSwitches: number
   // These are computed on first use, since most replication factors and most fallback lists are never needed.
   /** By n, then by partition. */
   readonly #primaries: (readonly PlacedPartition[] | undefined)[] = []
   readonly #fallbacks = new Map<PartitionId, readonly string[]>()
   /** By n, then by member: partition numbers. */
   readonly #owned = new Map<number, ReadonlyMap<string, readonly number[]>>()
+  /** By n. */
+  readonly #isSkewed: (boolean | undefined)[] = []
 
-  /** `history` has every layout since cluster formation. The last one is current. */
-  constructor(history: readonly RingLayout[], partitions: number, pending: PendingLayout | null = null) {
+  /**
+   * `history` has every layout since cluster formation. The last one is current. `orderSwitches` counts the switches
+   * between the order of placement and the balanced order (`membership/order-switch.ts`).
+   */
+  constructor(
+    history: readonly RingLayout[],
+    partitions: number,
+    pending: PendingLayout | null = null,
+    orderSwitches = 0,
+  ) {
     invariant(isPartitionCount(partitions), `Q must be a power of two, got ${partitions}`)
     this.partitions = partitions
     const ringMembers = [...(history.at(-1)?.ringMembers ?? []), ...(pending?.layout.ringMembers ?? [])]
     this.members = [...new Set(ringMembers.map(({ name }) => name))].sort()
     this.#history = history
     this.pending = pending
+    this.#orderSwitches = orderSwitches
   }
 
   /** The ring of a new cluster with these initial members. */
@@ -58,9 +71,27 @@ export class Ring {
     return new Ring([{ ringMembers: names.toSorted().map((name) => ({ name, weight: 1, zone: '' })) }], partitions)
   }
 
-  /** The number of layouts so far, shown as `ring` in receipts. */
+  /** Rises with each new layout and each switch of the order. Receipts show it as `ring`, so that clients follow. */
   get version(): number {
+    return this.#history.length + this.#orderSwitches
+  }
+
+  /** The number of layouts so far. Unlike `version`, it rises only if replicas may have moved. */
+  get layoutCount(): number {
     return this.#history.length
+  }
+
+  get hasBalancedOrder(): boolean {
+    return this.#orderSwitches % 2 === 1
+  }
+
+  /** Whether the order of placement is skewed once any pending change is committed. */
+  isSkewed(n: number): boolean {
+    const known = this.#isSkewed[n]
+    if (known !== undefined) return known
+    const history = this.pending ? [...this.#history, this.pending.layout] : this.#history
+    const members = history.at(-1)?.ringMembers.length ?? 0
+    return (this.#isSkewed[n] = isSkewed(placementOf(history, this.partitions, n), members, history.length === 1))
   }
 
   /** Whether the pending layout adds a member. */
@@ -131,10 +162,10 @@ export class Ring {
   }
 
   #namesOf(history: readonly RingLayout[], n: number): readonly (readonly string[])[] {
-    const ringMembers = history.at(-1)?.ringMembers ?? []
-    return placementOf(history, this.partitions, n).map((primaries) =>
-      primaries.map((primary) => ringMembers[primary]?.name as string),
-    )
+    const names = history.at(-1)?.ringMembers.map(({ name }) => name) ?? []
+    const placement = placementOf(history, this.partitions, n)
+    const lists = this.hasBalancedOrder ? balancedOrder(placement, names) : placement
+    return lists.map((primaries) => primaries.map((primary) => names[primary] as string))
   }
 
   /**

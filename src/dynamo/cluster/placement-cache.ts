@@ -13,8 +13,8 @@ const CHANGES_MIN = 16
 
 export class PlacementCache {
   readonly #storage: Storage
-  /** The ring version of the cached placement, by replication factor. */
-  readonly #versions = new Map<number, number>()
+  /** The number of layouts behind the cached placement, by replication factor. */
+  readonly #layoutCounts = new Map<number, number>()
 
   constructor(storage: Storage) {
     this.#storage = storage
@@ -26,13 +26,13 @@ export class PlacementCache {
       rememberPlacement(this.#storage.catalog(name) as Uint8Array, partitions)
   }
 
-  /** Stores each placement whose cached copy is at least `CHANGES_MIN` versions old. Throws `storage-failed`. */
+  /** Stores each placement whose cached copy is at least `CHANGES_MIN` layouts old. Throws `storage-failed`. */
   keep(ring: Ring, replicationFactors: readonly number[]): void {
     if (ring.pending) return
     for (const n of replicationFactors) {
-      if (ring.version - (this.#versions.get(n) ?? 0) < CHANGES_MIN) continue
+      if (ring.layoutCount - (this.#layoutCounts.get(n) ?? 0) < CHANGES_MIN) continue
       this.#storage.setCatalog(`${PLACEMENT}${n}`, ring.placement(n))
-      this.#versions.set(n, ring.version)
+      this.#layoutCounts.set(n, ring.layoutCount)
     }
   }
 }

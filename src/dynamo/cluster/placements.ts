@@ -29,8 +29,8 @@ const SLICE_MS = 4
 
 export class Placements {
   readonly #deps: PlacementsDeps
-  /** The ring version of the last preparation, by replication factor. */
-  readonly #versions = new Map<number, number>()
+  /** The number of layouts at the last preparation, by replication factor. */
+  readonly #layoutCounts = new Map<number, number>()
   readonly #preparing = new Map<number, Promise<void>>()
 
   constructor(deps: PlacementsDeps) {
@@ -40,7 +40,7 @@ export class Placements {
   /** Answers a peer's `placements` request. */
   encode(): Buffer[] {
     const { membership, inUse } = this.#deps
-    const prepared = this.#versions.keys().filter((n) => this.#isRecent(n))
+    const prepared = this.#layoutCounts.keys().filter((n) => this.#isRecent(n))
     return [...new Set([...inUse(), ...prepared])].flatMap((n) => membership.ring?.placement(n) ?? [])
   }
 
@@ -88,8 +88,8 @@ export class Placements {
   }
 
   #isRecent(n: number): boolean {
-    const version = this.#deps.membership.ring?.version ?? 0
-    return version - (this.#versions.get(n) ?? 0) <= LAYOUTS_AT_ONCE_MAX
+    const layoutCount = this.#deps.membership.ring?.layoutCount ?? 0
+    return layoutCount - (this.#layoutCounts.get(n) ?? 0) <= LAYOUTS_AT_ONCE_MAX
   }
 
   async #prepare(n: number, source: string | null): Promise<void> {
@@ -106,7 +106,7 @@ export class Placements {
       sliceEndsAt = clock.monotonic() + SLICE_MS
     }
     if (signal.aborted) throw new QuorateError('refused', 'this node is stopping')
-    this.#versions.set(n, ring.version)
+    this.#layoutCounts.set(n, ring.layoutCount)
     // The placement reaches the WAL before the bucket does, so a restart does not replay the history either.
     if (this.#isRecent(n)) membership.keepPlacements([n])
   }

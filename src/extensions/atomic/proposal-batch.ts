@@ -100,7 +100,7 @@ export class ProposalBatch {
   #rounds = 0
   #failedRounds = 0
   /** The ring version when the first round started. */
-  #ringVersion = 0
+  #layoutCount = 0
 
   /** `done` is called once every job has been answered, or after an error, which leaves the jobs to time out. */
   constructor(deps: ProposalBatchDeps, key: BatchKey, jobs: readonly Job[], done: () => void) {
@@ -136,11 +136,11 @@ export class ProposalBatch {
     const isFirst = this.#rounds++ === 0
     try {
       const view = clusterView()
-      if (isFirst) this.#ringVersion = view.ring.version
+      if (isFirst) this.#layoutCount = view.ring.layoutCount
       const round = new PaxosRound(this.#deps, view, this.#key.name, deadlineAt, trace)
       // The register records which of this node's proposals were adopted. Only an acceptor can keep the sweeper from
       // removing it, so the batch fails if this node is no longer one.
-      const isAcceptor = acceptor.whyNot(round.address) === null && view.ring.version <= this.#ringVersion + 1
+      const isAcceptor = acceptor.whyNot(round.address) === null && view.ring.layoutCount <= this.#layoutCount + 1
       const canStart = isAcceptor && round.isQuorumInReach
       if (canStart || isFirst) this.#round = round
       if (!canStart) this.#fail()

@@ -107,7 +107,7 @@ export class KeyWriter<State> {
   readonly #reach: QuorumReachability
   readonly #queues = new Map<string, Job<State>[]>()
   /** The ring version under which this node last added to a share in each partition. */
-  readonly #ringVersions = new Map<PartitionId, number>()
+  readonly #layoutCounts = new Map<PartitionId, number>()
   /** The write that is under way for each key, from its read to its verdict. */
   readonly #writes = new Map<string, Promise<void>>()
   /** For each partition, the latest actor with a write that this node's own replica did not store. */
@@ -386,10 +386,10 @@ export class KeyWriter<State> {
    * Switches to a new actor after a membership change. This node may have dropped the partition meanwhile, and with it
    * the newest state of its shares.
    */
-  #followRing({ name: { partition }, ring: { version } }: KeyPlan): void {
-    const lastVersion = this.#ringVersions.get(partition)
-    if (lastVersion !== undefined && lastVersion !== version) this.#deps.dotAllocator.renew(partition)
-    this.#ringVersions.set(partition, version)
+  #followRing({ name: { partition }, ring: { layoutCount } }: KeyPlan): void {
+    const lastCount = this.#layoutCounts.get(partition)
+    if (lastCount !== undefined && lastCount !== layoutCount) this.#deps.dotAllocator.renew(partition)
+    this.#layoutCounts.set(partition, layoutCount)
   }
 }
 

@@ -72,7 +72,7 @@ export class Surveys {
     if (featureLevels.membersWithout('counter-survey').length > 0) return
     const { bucket, key } = name
     const { membersDigest, ring } = view
-    const request: SurveyRequest = { type: 'counter-survey', bucket, key, membersDigest, ringVersion: ring.version }
+    const request: SurveyRequest = { type: 'counter-survey', bucket, key, membersDigest, ringVersion: ring.layoutCount }
     const plan = this.#planIfStable(request)
     if (plan === null) return
     this.#note(id, { state: 'running' })
@@ -105,7 +105,7 @@ export class Surveys {
   #planIfStable({ bucket, key, membersDigest, ringVersion }: SurveyRequest): KeyPlan | null {
     const { clusterView, replicas } = this.#deps
     const view = clusterView()
-    if (view?.membersDigest !== membersDigest || view.ring.version !== ringVersion || view.ring.pending !== null)
+    if (view?.membersDigest !== membersDigest || view.ring.layoutCount !== ringVersion || view.ring.pending !== null)
       return null
     // A member that is being removed is not asked, although it may hold hints.
     if (!view.ring.members.every((member) => view.participants.includes(member))) return null

@@ -190,6 +190,7 @@ export class NodeLifecycle implements LifecycleState {
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(components.buckets.replicationFactors)
       membership.tick()
+      membership.balanceOrderIfDue()
       this.background.own(components.cutoverProof.check())
       components.refusedJoin.stopIfEmpty()
       components.returns.check()

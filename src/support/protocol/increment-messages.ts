@@ -112,7 +112,7 @@ export const INCREMENT = {
 export type IncrementRequest = Message<'increment', typeof INCREMENT.request>
 export type IncrementReply = Message<'increment', typeof INCREMENT.reply>
 
-/** Asks a member what it holds of a counter; see `data-types/surveys.ts`. */
+/** Asks a member what it holds of a counter; see `data-types/surveys.ts`. `ringVersion` counts only layouts. */
 export const SURVEY = {
   request: { bucket: BUCKET, key: KEY, membersDigest: LABEL, ringVersion: INTEGER },
   reply: {

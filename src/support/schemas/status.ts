@@ -178,6 +178,7 @@ export const MemberPlanJson = Type.Object({
 })
 
 export const RingJson = Type.Object({
+  ring: integer('The ring version, as in receipts.'),
   partitions: count(),
   n: integer('The replication factor of the preference lists.'),
   members: rows({

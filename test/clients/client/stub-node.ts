@@ -27,6 +27,8 @@ export interface StubNode {
   bucketHeaders?: Record<string, string>
   members: object[]
   preferenceLists?: number[][]
+  /** The version of `preferenceLists`. */
+  ring?: number
   /** How long every response is held back. */
   delayMs: number
   /** Holds back all responses, until the returned function is called. */
@@ -66,7 +68,10 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
     if (request.path.startsWith('/v1/buckets/'))
       return { status: 200, headers: node.bucketHeaders ?? {}, body: node.settings }
     if (!/^\/v1\/(?:kv|batch|changes|transactions)/.test(request.path))
-      return { status: 200, body: { id: 'stub', members: node.members, preferenceLists: node.preferenceLists } }
+      return {
+        status: 200,
+        body: { id: 'stub', members: node.members, preferenceLists: node.preferenceLists, ring: node.ring },
+      }
     const answer = answers[Math.min(received.push(request), answers.length) - 1]!
     return typeof answer === 'function' ? answer(request) : answer
   }

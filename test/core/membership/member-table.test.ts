@@ -42,15 +42,28 @@ const someChange: fc.Arbitrary<Change> = fc.oneof(
   fc.record({ type: fc.constant('leave' as const), name: someName }),
   fc.record({ type: fc.constant('remove' as const), name: someName, isForced: fc.boolean() }),
 )
-/** The sequence of tables as initial members propose changes and acknowledge transitions or epochs. */
+/** The sequence of tables as initial members propose changes and acknowledge transitions or epochs, and switch the order. */
 const changingTables = fc
-  .tuple(someTable, fc.array(fc.tuple(someName, fc.option(someChange), fc.boolean()), { maxLength: 8 }))
+  .tuple(
+    someTable,
+    fc.array(
+      fc.tuple(
+        someName,
+        fc.option(
+          fc.oneof({ arbitrary: someChange, weight: 4 }, { arbitrary: fc.constant('switch' as const), weight: 1 }),
+        ),
+        fc.boolean(),
+      ),
+      { maxLength: 8 },
+    ),
+  )
   .map(([table, steps]) => {
     const states = [table]
     for (const [by, change, isOfEpoch] of steps) {
       const now = states.at(-1) as MemberTable
       const { transitions } = now
       if (change === null) states.push(isOfEpoch ? now.endEpoch(by) : now.moved(transitions.acknowledge(by)))
+      else if (change === 'switch') states.push(now.moved(transitions.switchOrder()))
       else if (transitions.mayPropose(by)) states.push(now.moved(transitions.propose(by, change)))
     }
     return states

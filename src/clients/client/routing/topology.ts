@@ -219,7 +219,7 @@ export class Topology {
     return false
   }
 
-  /** Records the ring version of a receipt. A newer one means that members or partitions have changed. */
+  /** Records the ring version of a receipt. A newer one means that the members or the preference lists have changed. */
   noteRingVersion(version: number): void {
     if (version <= this.#ringVersion) return
     if (this.#ringVersion > 0) {
@@ -227,6 +227,11 @@ export class Topology {
       this.#refreshAt = this.#refreshedAt + REFRESH_MS_MIN
     }
     this.#ringVersion = version
+  }
+
+  /** A node may answer with a ring that others have replaced. The next receipt of a newer version then reloads it. */
+  #noteLoadedVersion(version: number): void {
+    if (this.#ringVersion === 0 || version < this.#ringVersion) this.#ringVersion = version
   }
 
   /** Reads `path` at `endpoint`, or elsewhere if that falls silent, because a bucket's first call waits for it. */
@@ -250,6 +255,7 @@ export class Topology {
         const ring = reply.ok ? await ringOf(reply.json).catch(() => null) : null
         known.ring = ring ?? known.ring
         known.loading = null
+        if (reply.ok && typeof reply.json.ring === 'number') this.#noteLoadedVersion(reply.json.ring)
         // Clearing the layout makes the next cluster report mark the ring as stale, so that the load is retried.
         if (ring === null) this.#layout = ''
       })()

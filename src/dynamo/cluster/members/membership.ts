@@ -13,6 +13,7 @@ import type { Identity } from '../../../core/membership/identity.ts'
 import { type Change, isChange } from '../../../core/membership/changes.ts'
 import { isRemovalDisputed, namesInRemoval } from '../../../core/removal/disputes.ts'
 import { type ClusterParams, MemberTable } from '../../../core/membership/member-table.ts'
+import { isBalancingDue } from '../../../core/membership/order-switch.ts'
 import { isHeard, withOverdueRemovals, withProposal } from '../../../core/membership/proposals.ts'
 import type { Proposer } from '../../../core/membership/proposer.ts'
 import { withReopeningStep } from '../../../core/membership/reopening.ts'
@@ -266,6 +267,7 @@ export class Membership {
 
   onHello(hello: HelloFrame): void {
     this.receive(hello.name, decodeTable(hello.table))
+    this.#followOlderMembers()
   }
 
   /**
@@ -276,6 +278,7 @@ export class Membership {
     this.#isUnderNewName = false
     if (this.params) confirmClusterName(this.#deps.storage, this.#deps.params.clusterName, this.params)
     if (this.belongs) this.#nameTaken.accept(member)
+    this.#followOlderMembers()
   }
 
   /** Handles a peer's reason for closing a link. `peer` is null if it has not sent its name. */
@@ -506,7 +509,8 @@ export class Membership {
     this.#table = table
     this.#entry = null
     this.#noteRemovalOfSelf(table, table)
-    if (before?.transitions.digest !== table.transitions.digest) this.#ring = ringOf(table)
+    const isReordered = before !== null && before.transitions.orderSwitches !== table.transitions.orderSwitches
+    if (isReordered || before?.transitions.digest !== table.transitions.digest) this.#ring = ringOf(table)
     try {
       storage.setCatalog(TABLE, this.#withUnpublished(table).encode())
     } catch (error) {
@@ -514,6 +518,8 @@ export class Membership {
       return this.#stopOnDiskFailure(error)
     }
     if (!before) logger.info({ cluster: table.clusterId, members: table.names }, 'cluster known')
+    if (isReordered)
+      logger.info({ ring: this.#ring?.version, isBalanced: this.#ring?.hasBalancedOrder }, 'order of primaries changed')
     this.#notify(before)
     this.tick()
   }
@@ -541,9 +547,34 @@ export class Membership {
 
   /** Publishes whatever has become due. It runs periodically, and after every change of the table. */
   tick(): void {
+    this.#followOlderMembers()
     this.#proposeAttributes()
     this.#takeReopeningStep()
     this.#proposeOverdueRemovals()
+  }
+
+  /**
+   * Switches a skewed ring to the balanced order. Call periodically and not for each new table, so that members whose
+   * links disagree about a rollback cannot switch back and forth as fast as they gossip.
+   */
+  balanceOrderIfDue(): void {
+    const isDue = (table: MemberTable): boolean => isBalancingDue(table, this.#ring as Ring, this.proposer)
+    if (this.#table && isDue(this.#table))
+      this.#publishInBackground((table) => (isDue(table) ? table.moved(table.transitions.switchOrder()) : table))
+  }
+
+  /**
+   * Returns to the order of placement if a linked member has no other (`core/membership/order-switch.ts`). This does not
+   * wait for the disk, because that member's requests may arrive at once. A node that forgets the switch makes it again.
+   */
+  #followOlderMembers(): void {
+    const table = this.#table
+    if (!table || !this.#ring?.hasBalancedOrder) return
+    const isOlder = (name: string): boolean =>
+      name !== this.#self.name &&
+      this.proposer.reaches(name) &&
+      !this.#deps.featureLevels.advertises(name, 'balancedOrder')
+    if (table.names.some(isOlder)) this.#adopt(table.moved(table.transitions.switchOrder()))
   }
 
   #takeReopeningStep(): void {
@@ -600,7 +631,7 @@ export function decodeStoredTable(bytes: Uint8Array): MemberTable {
 }
 
 export function ringOf({ transitions, params }: MemberTable): Ring {
-  const { layouts, next, step } = transitions
+  const { layouts, next, step, orderSwitches } = transitions
   const pending = step === 'committed' ? null : { layout: next, isRead: step === 'cutover' }
-  return new Ring(layouts, params.partitions, pending)
+  return new Ring(layouts, params.partitions, pending, orderSwitches)
 }

@@ -88,17 +88,21 @@ export function clusterState(components: Components, self: NodeOptions): Cluster
 export function ringStatus({ clusterView, membership }: Components, n = bucketDefaults(membership).n): RingStatus {
   const { ring } = clusterView()
   const index = new Map(ring.members.map((name, i) => [name, i] as const))
+  const lists = Array.from(
+    { length: ring.partitions },
+    (_, partition) => ring.quorumsOf(partitionId(partition, n)).readers,
+  )
+  const led = Map.groupBy(lists, ([first]) => first)
   return {
+    ring: ring.version,
     partitions: ring.partitions,
     n: ring.effectiveN(n),
     members: ring.members.map((name) => ({
       name,
-      primary: ring.ownedPartitions(name, 1).length,
+      primary: led.get(name)?.length ?? 0,
       owned: ring.ownedPartitions(name, n).length,
     })),
-    preferenceLists: Array.from({ length: ring.partitions }, (_, partition) =>
-      ring.quorumsOf(partitionId(partition, n)).readers.map((name) => index.get(name) as number),
-    ),
+    preferenceLists: lists.map((list) => list.map((name) => index.get(name) as number)),
   }
 }
 
