@@ -4,6 +4,7 @@
 import type { GetOutcome } from '../dynamo/coordinator/operations.ts'
 import { checkAdmissionIdle, checkBounds } from './checkers/replication/bounds.ts'
 import { findDivergence, findUncoveredPast } from './checkers/replication/convergence.ts'
+import { findUnsettledOrder } from './checkers/replication/primary-order.ts'
 import { checkCorruptionReported } from './checkers/disks/corruption.ts'
 import { checkNoOutdatedCopy } from './checkers/caches/eviction.ts'
 import { checkFinalRead, checkStored } from './checkers/final-state.ts'
@@ -45,6 +46,7 @@ export class Ending {
       checkBounds(this.#world)
       this.#observation.tick(this.#faults.losses.isWhole)
       differs = findDivergence(this.#world, whole)
+      if (whole) differs ??= findUnsettledOrder(this.#world)
       if (isAllKnown) differs ??= findUncoveredPast(this.#world)
       // Without anti-entropy, reads with R=all trigger read repair instead.
       if (differs !== null && !antiEntropy && round % 4 === 3) await this.#readAll('all', null)
@@ -72,8 +74,11 @@ export class Ending {
 
   async judge(): Promise<void> {
     const { cluster, operations } = this.#world
-    const epochs = cluster.hosts[0]?.node?.components?.membership.table?.epochs.current ?? 1
+    const table = cluster.hosts[0]?.node?.components?.membership.table
+    const epochs = table?.epochs.current ?? 1
     for (let epoch = 1; epoch < epochs; epoch++) tally(operations, 'end of an actor epoch')
+    for (let i = 0; i < (table?.transitions.orderSwitches ?? 0); i++)
+      tally(operations, i % 2 === 0 ? 'switch to the balanced order' : 'switch back to the order of placement')
     if (this.#world.isWatched) checkStored(this.#world, this.#observation)
     if (this.#world.isWatched)
       for (const key of this.#world.history.keys.values()) checkNoOutdatedCopy(this.#world, key)

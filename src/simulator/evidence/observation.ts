@@ -26,6 +26,7 @@ import { HintsKept } from '../checkers/replication/hints.ts'
 import { checkIntact } from '../checkers/disks/intact.ts'
 import { checkCachedRead } from '../checkers/caches/local-cache.ts'
 import { checkDrop, checkPlacements } from '../checkers/replication/placements.ts'
+import { checkPrimaryOrder } from '../checkers/replication/primary-order.ts'
 import { checkReadReceipt, checkWriteReceipt } from '../checkers/replication/receipts.ts'
 import { checkRemoval } from '../checkers/disks/file-removals.ts'
 import { checkSiblings } from '../checkers/causality/siblings.ts'
@@ -144,6 +145,7 @@ export class Observation {
     this.#hints.tick(isWhole)
     this.#purgeChecker.tick(isWhole)
     checkPlacements(this.#world)
+    checkPrimaryOrder(this.#world)
     const { plan, cluster } = this.#world
     if (plan.valueLimits === null) return
     const isDue = cluster.time.now >= this.#valuesDueAt

@@ -30,5 +30,7 @@ export function operatorPlanOf(seed: number): SeedPlan {
     meanFaultIntervalMs: random.pick([1000, 3000, 10_000]),
     lossesMax: random.pick([0, 1]),
     removesDeadHosts: true,
+    // With fewer partitions, the order of primaries is rarely skewed enough for a switch.
+    partitions: random.pick([8, 32, 32]),
   }
 }
