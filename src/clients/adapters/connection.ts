@@ -60,6 +60,8 @@ interface Target<T> {
 
 export class Connection<T> {
   readonly client: Client
+  /** How often a write was repeated because the bucket had been deleted. */
+  repeatedWrites = 0
   readonly #reader: Bucket<T>
   readonly #codec: Codec<T>
   readonly #needs: BucketNeeds
@@ -130,6 +132,7 @@ export class Connection<T> {
         const { configured, conflict } = error.problem ?? {}
         this.#newMode = configured === false && (conflict === 'lww' || conflict === 'atomic') ? conflict : null
         this.#last = null
+        this.repeatedWrites++
         drop()
       }
     }

@@ -1,10 +1,16 @@
 // A plain map from any string to any value in one bucket, which is what Keyv and unstorage expect of a backend.
+//
+// Calls take effect in order, even if nobody awaits them. The client keeps the order on each key, but a *bulk call*,
+// which writes many keys, reaches most of them later. If other calls waited for it, a long `clear` would stop the
+// application. Instead, a call on a key first makes the bulk calls start their writes of that key.
 
 import { isUtf8 } from 'node:buffer'
 import { deserialize, serialize } from 'node:v8'
+import { deferred } from '../client/deferred.ts'
 import type { Bucket, Client, Codec } from '../client/index.ts'
 import { type BucketNeeds, Connection, type ConnectionOptions, ttlOf } from './connection.ts'
-import { forEachListed } from './in-groups.ts'
+import { forEachListed, inGroups } from './in-groups.ts'
+import { PendingWrites } from './pending-writes.ts'
 import { isHashed, storedKey, storedPrefix } from './stored-keys.ts'
 
 const TEXT = 'text/plain; charset=utf-8'
@@ -36,8 +42,22 @@ export interface Item {
   readonly expiresAt: Date | null
 }
 
+/** Without a value, or with a negative TTL, it deletes the key. Without a TTL the bucket's default applies. */
+export interface Write {
+  readonly key: string
+  readonly value?: unknown
+  readonly ttlMs?: number | undefined
+}
+
+/** Starts the writes of this key that a bulk call has not started yet. */
+type StartWrites = (key: string) => void
+
 export class KeySpace {
   readonly #connection: Connection<unknown>
+  /** By stored key. */
+  readonly #pending = new PendingWrites()
+  /** The bulk calls that have writes left to start, oldest first, each with its result. */
+  readonly #bulkCalls = new Map<StartWrites, Promise<unknown>>()
 
   constructor(options: ConnectionOptions, needs: Pick<BucketNeeds, 'adapter' | 'ownOptions' | 'defaultBucket'>) {
     this.#connection = new Connection(
@@ -57,29 +77,41 @@ export class KeySpace {
   }
 
   async get(key: string): Promise<Item | undefined> {
-    const bucket = await this.#connection.forReads()
+    this.#startBulkWrites(key)
     const stored = storedKey(key)
-    const newest = (await bucket.getEntry(stored)).siblings.at(-1)
-    if (newest === undefined) return undefined
-    const [, value] = entryOf(stored, newest.value)
-    return { value, writtenAt: newest.timestamp, expiresAt: newest.expiresAt }
+    const earlier = this.#pending.of(stored)
+    const { repeatedWrites } = this.#connection
+    const item = await this.#read(stored)
+    if (earlier === undefined || this.#connection.repeatedWrites === repeatedWrites) return item
+    // The read may have overtaken a write that had to create the bucket again.
+    await earlier
+    return this.#read(stored)
   }
 
-  /** Without a TTL the bucket's default applies. A negative TTL has already passed. */
-  async set(key: string, value: unknown, ttlMs: number | undefined): Promise<void> {
-    if (value === undefined || (ttlMs !== undefined && ttlMs < 0)) return void (await this.delete(key))
-    const stored = storedKey(key)
-    const content = isHashed(stored) ? ([key, value] satisfies KeyedValue) : value
-    const ttl = ttlMs === Infinity ? null : ttlMs ? ttlOf(ttlMs) : undefined
-    await this.#connection.write((bucket) => bucket.set(stored, content, { ttl, contentType: contentTypeOf(content) }))
+  /** Resolves with true, unless it deletes a key that has no value. */
+  write(write: Write): Promise<boolean> {
+    this.#startBulkWrites(write.key)
+    return this.#start(write)
   }
 
-  async delete(key: string): Promise<boolean> {
-    return this.#connection.write((bucket) => bucket.delete(storedKey(key)))
+  writeMany(writes: readonly Write[]): Promise<boolean[]> {
+    const unstarted = Map.groupBy(writes, ({ key }) => key)
+    const started = new Map<Write, Promise<boolean>>()
+    const startWrites: StartWrites = (key) => {
+      for (const write of unstarted.get(key) ?? []) started.set(write, this.#start(write))
+      unstarted.delete(key)
+      if (unstarted.size === 0) this.#bulkCalls.delete(startWrites)
+    }
+    return this.#runBulkCall(startWrites, () =>
+      inGroups(writes, (write) => {
+        this.#startBulkWrites(write.key)
+        return started.get(write) as Promise<boolean>
+      }),
+    )
   }
 
   async *entries(prefix: string): AsyncGenerator<KeyedValue, void> {
-    const bucket = await this.#connection.forReads()
+    const bucket = await this.#forListing()
     for await (const { key, value } of bucket.entries({ prefix: storedPrefix(prefix) })) {
       const entry = entryOf(key, value)
       if (entry[0].startsWith(prefix)) yield entry
@@ -87,33 +119,83 @@ export class KeySpace {
   }
 
   async *keys(prefix: string): AsyncGenerator<string, void> {
-    const bucket = await this.#connection.forReads()
+    const bucket = await this.#forListing()
     for await (const stored of bucket.keys({ prefix: storedPrefix(prefix) })) {
       const key = await keyOf(bucket, stored)
       if (key?.startsWith(prefix)) yield key
     }
   }
 
-  async clear(prefix: string): Promise<void> {
-    const bucket = await this.#connection.forReads()
-    const { eviction } = await this.client.bucketSettings(bucket.name)
-    if (!eviction) return forEachListed(this.keys(prefix), (key) => this.delete(key))
-    await this.#clearCache(bucket, prefix)
-    // A delete waits only for W replicas, and the second listing waits for the others.
-    await this.#clearCache(bucket, prefix)
-  }
-
-  /** Any replica of a cache may answer a read alone, and hold keys that the others have evicted. */
-  #clearCache(bucket: Bucket<unknown>, prefix: string): Promise<void> {
-    return forEachListed(bucket.keys({ prefix: storedPrefix(prefix), salvage: true }), async (stored) => {
-      const key = await keyOf(bucket, stored)
-      // A hashed key that reads as a miss may have the prefix, and counts as evicted if it has not.
-      if (key === undefined || key.startsWith(prefix)) await this.#connection.write((handle) => handle.delete(stored))
+  clear(prefix: string): Promise<void> {
+    const ready = this.#forListing()
+    // The keys that were deleted ahead of the listing, for a later call that may have set them again.
+    const deleted = new Map<string, Promise<boolean>>()
+    const startWrites: StartWrites = (key) => {
+      const stored = storedKey(key)
+      if (key.startsWith(prefix) && !deleted.has(stored)) deleted.set(stored, this.#delete(stored))
+    }
+    return this.#runBulkCall(startWrites, async () => {
+      const bucket = await ready
+      const { eviction } = await this.client.bucketSettings(bucket.name)
+      // Any replica of a cache may answer a read alone, and hold keys that the others have evicted.
+      const listing = { prefix: storedPrefix(prefix), salvage: eviction ? true : undefined }
+      const remove = async (stored: string): Promise<void> => {
+        const key = await keyOf(bucket, stored)
+        // In a cache, a hashed key that reads as a miss may have the prefix, and counts as evicted if it has not.
+        if (key?.startsWith(prefix) ?? eviction) await (deleted.get(stored) ?? this.#delete(stored))
+      }
+      await forEachListed(bucket.keys(listing), remove)
+      // A delete waits only for W replicas, and the second listing waits for the others.
+      if (eviction) await forEachListed(bucket.keys(listing), remove)
     })
   }
 
   close(): Promise<void> {
     return this.#connection.close()
+  }
+
+  async #runBulkCall<Result>(startWrites: StartWrites, run: () => Promise<Result>): Promise<Result> {
+    const result = deferred<Result>()
+    this.#bulkCalls.set(startWrites, result.promise)
+    result.resolve(run())
+    try {
+      return await result.promise
+    } finally {
+      this.#bulkCalls.delete(startWrites)
+    }
+  }
+
+  #startBulkWrites(key: string): void {
+    for (const startWrites of this.#bulkCalls.keys()) startWrites(key)
+  }
+
+  /** Returns the bucket once all earlier writes have ended. */
+  async #forListing(): Promise<Bucket<unknown>> {
+    await Promise.allSettled([this.#pending.all(), ...this.#bulkCalls.values()])
+    return this.#connection.forReads()
+  }
+
+  async #read(stored: string): Promise<Item | undefined> {
+    const bucket = await this.#connection.forReads()
+    const newest = (await bucket.getEntry(stored)).siblings.at(-1)
+    if (newest === undefined) return undefined
+    const [, value] = entryOf(stored, newest.value)
+    return { value, writtenAt: newest.timestamp, expiresAt: newest.expiresAt }
+  }
+
+  #start({ key, value, ttlMs }: Write): Promise<boolean> {
+    const stored = storedKey(key)
+    if (value === undefined || (ttlMs !== undefined && ttlMs < 0)) return this.#delete(stored)
+    const content = isHashed(stored) ? ([key, value] satisfies KeyedValue) : value
+    const ttl = ttlMs === Infinity ? null : ttlMs ? ttlOf(ttlMs) : undefined
+    const options = { ttl, contentType: contentTypeOf(content) }
+    const written = this.#connection.write((bucket) => bucket.set(stored, content, options)).then(() => true)
+    return this.#pending.add(stored, written)
+  }
+
+  #delete(stored: string): Promise<boolean> {
+    const deleted = this.#connection.write((bucket) => bucket.delete(stored))
+    return this.#pending.add(stored, deleted)
   }
 }
 

@@ -66,7 +66,7 @@ export class KeyvQuorate extends EventEmitter {
 
   /** `ttl` is in milliseconds. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
-    await this.#keys.set(this.#prefix + key, value, ttl)
+    await this.#keys.write({ key: this.#prefix + key, value, ttlMs: ttl })
     return true
   }
 
@@ -74,17 +74,18 @@ export class KeyvQuorate extends EventEmitter {
   setMany(entries: KeyvQuorateEntry[]): Promise<boolean[]>
   setMany(entries: KeyvQuorateEntry[]): Promise<void>
   async setMany(entries: KeyvQuorateEntry[]): Promise<boolean[] | void> {
-    return inGroups(entries, ({ key, value, ttl }) => this.set(key, value, ttl))
+    await this.#keys.writeMany(entries.map(({ key, value, ttl }) => ({ key: this.#prefix + key, value, ttlMs: ttl })))
+    return entries.map(() => true)
   }
 
   async delete(key: string): Promise<boolean> {
-    return this.#keys.delete(this.#prefix + key)
+    return this.#keys.write({ key: this.#prefix + key })
   }
 
   /** Resolves with whether every key had a value. Keyv 6 gets a result for each key instead. */
   deleteMany(keys: string[]): Promise<boolean>
   async deleteMany(keys: string[]): Promise<boolean | boolean[]> {
-    const results = await inGroups(keys, (key) => this.delete(key))
+    const results = await this.#keys.writeMany(keys.map((key) => ({ key: this.#prefix + key })))
     return this.#isKeyv6 ? results : results.every(Boolean)
   }
 

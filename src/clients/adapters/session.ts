@@ -10,6 +10,7 @@ import { invalid } from '../client/arguments.ts'
 import type { ConnectionOptions } from './connection.ts'
 import { createSession, generate } from './express-session.ts'
 import { forEachListed } from './in-groups.ts'
+import { PendingWrites } from './pending-writes.ts'
 import { SessionBucket } from './session-bucket.ts'
 import { hidingId, withServerStatus } from './session-errors.ts'
 import { EMPTY_RECORD, revise, type SessionFields, type SessionRecord } from './session-record.ts'
@@ -40,6 +41,12 @@ interface Origin {
 
 const TTL_SECONDS_DEFAULT = 86_400
 
+/**
+ * The saves and logouts of all stores in this process, by session id. express-session sends a redirect's headers while
+ * it still saves, so the next request's read must wait for them.
+ */
+const pending = new PendingWrites()
+
 /** Each method that takes a callback returns a promise if it gets none. */
 export class QuorateStore extends EventEmitter {
   readonly #sessions: SessionBucket
@@ -59,17 +66,17 @@ export class QuorateStore extends EventEmitter {
   }
 
   set(id: string, session: object, callback?: Callback): PromiseOrVoid {
-    return respond(hidingId(id, this.#save(id, session, 'all')), callback)
+    return respond(hidingId(id, pending.add(id, this.#save(id, session, 'all'))), callback)
   }
 
   /** Renews the session's expiry from its cookie, and changes no other field. */
   touch(id: string, session: object, callback?: Callback): PromiseOrVoid {
-    return respond(hidingId(id, this.#save(id, session, 'cookie')), callback)
+    return respond(hidingId(id, pending.add(id, this.#save(id, session, 'cookie'))), callback)
   }
 
   /** Ends the session. Later saves under its id have no effect for the session's TTL plus an hour. */
   destroy(id: string, callback?: Callback): PromiseOrVoid {
-    return respond(hidingId(id, this.#sessions.destroy(id)), callback)
+    return respond(hidingId(id, pending.add(id, this.#sessions.destroy(id))), callback)
   }
 
   /** Reads all sessions, by id. */
@@ -88,7 +95,7 @@ export class QuorateStore extends EventEmitter {
 
   /** Destroys all sessions. */
   clear(callback?: Callback): PromiseOrVoid {
-    const cleared = this.#forEach((id) => this.#sessions.destroy(id))
+    const cleared = this.#forEach((id) => pending.add(id, this.#sessions.destroy(id)))
     return respond(cleared, callback)
   }
 
@@ -121,6 +128,7 @@ export class QuorateStore extends EventEmitter {
   }
 
   async #get(id: string): Promise<object | null> {
+    await pending.of(id)
     const { record, context } = await this.#sessions.load(id)
     if (record === null) return null
     const origins = this.#origins
@@ -144,12 +152,15 @@ export class QuorateStore extends EventEmitter {
   async #save(id: string, session: object, which: 'all' | 'cookie'): Promise<void> {
     // The application may change the object while this call waits.
     const fields = JSON.parse(JSON.stringify(session)) as SessionFields
+    // This save is not pending yet, so it cannot wait for itself or for a later one.
+    const earlier = pending.of(id)
     const previous = this.#origins.get(session)
     const next = deferred<Origin | null>()
     this.#origins.set(session, next.promise)
     let origin = (await previous) ?? null
     try {
       if (origin?.id !== id) {
+        await earlier
         const { record, markerTtlMs, context } = await this.#sessions.load(id)
         if (markerTtlMs !== null || (record === null && which === 'cookie')) return
         origin = { id, record: record ?? EMPTY_RECORD, context }
@@ -168,7 +179,7 @@ export class QuorateStore extends EventEmitter {
       const { record } = await this.#sessions.load(id)
       if (record !== null) await call(id, record)
     }
-    const visited = forEachListed(this.#sessions.ids(), (id) => hidingId(id, visit(id)))
+    const visited = pending.all().then(() => forEachListed(this.#sessions.ids(), (id) => hidingId(id, visit(id))))
     return hidingId(null, visited)
   }
 }

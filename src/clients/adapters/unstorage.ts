@@ -5,7 +5,7 @@ import { invalid } from '../client/arguments.ts'
 import type { Client } from '../client/index.ts'
 import { type ConnectionOptions, isUrls, type Urls } from './connection.ts'
 import { inGroups } from './in-groups.ts'
-import { KeySpace } from './key-space.ts'
+import { KeySpace, type Write } from './key-space.ts'
 
 export interface QuorateDriverOptions extends ConnectionOptions {
   /** A prefix for all keys, so that several drivers can share a bucket. */
@@ -56,8 +56,14 @@ export default function quorateDriver(given: QuorateDriverOptions | Urls): Quora
   const prefix = base ? `${base.replace(/:$/, '')}:` : ''
 
   const getItem = async (key: string): Promise<string | null> => textOf((await keys.get(prefix + key))?.value)
-  const setItem = async (key: string, value: unknown, item?: ItemOptions): Promise<void> =>
-    keys.set(prefix + key, value, ttlMsOf(item?.ttl) ?? defaultTtlMs)
+  const writeOf = (key: string, value: unknown, item?: ItemOptions): Write => ({
+    key: prefix + key,
+    value,
+    ttlMs: ttlMsOf(item?.ttl) ?? defaultTtlMs,
+  })
+  const setItem = async (key: string, value: unknown, item?: ItemOptions): Promise<void> => {
+    await keys.write(writeOf(key, value, item))
+  }
 
   return {
     name: 'quorate',
@@ -71,10 +77,10 @@ export default function quorateDriver(given: QuorateDriverOptions | Urls): Quora
     setItem,
     setItemRaw: setItem,
     async setItems(items, common) {
-      await inGroups(items, (item) => setItem(item.key, item.value, { ...common, ...item.options }))
+      await keys.writeMany(items.map((item) => writeOf(item.key, item.value, { ...common, ...item.options })))
     },
     async removeItem(key) {
-      await keys.delete(prefix + key)
+      await keys.write({ key: prefix + key })
     },
     async getMeta(key) {
       const item = await keys.get(prefix + key)
