@@ -7,6 +7,7 @@
 
 import { checkOptions, CLIENT_OPTIONS, invalid } from '../client/arguments.ts'
 import { isConflict, QuorateError } from '../client/errors/errors.ts'
+import { OF_ADAPTER } from '../client/session/advice.ts'
 import { bucketPath } from '../client/transport/http.ts'
 import {
   AuthError,
@@ -44,6 +45,7 @@ export interface BucketNeeds {
 }
 
 const OPTIONS = ['client', 'url', 'bucket', 'settings']
+const HANDLE = { [OF_ADAPTER]: true }
 
 const N_DEFAULT = 3
 /** A write is retried only if the bucket was deleted again during the previous attempt. */
@@ -89,7 +91,7 @@ export class Connection<T> {
     if (client !== undefined && extra !== undefined)
       throw invalid(`${needs.adapter} does not take the option ${JSON.stringify(extra[0])} together with a client`)
     this.client = client ?? createClient(url ?? [], clientOptions)
-    this.#reader = this.client.bucket(bucket, { codec })
+    this.#reader = this.client.bucket(bucket, { ...HANDLE, codec })
     this.#codec = codec
     this.#needs = needs
     this.#settings = settings
@@ -167,7 +169,7 @@ export class Connection<T> {
     this.#lastSeen = configured ?? this.#lastSeen
     const { conflict, durability, n } = settings
     const expectConflict = newMode === null ? conflict : undefined
-    const handle = this.client.bucket(this.#reader.name, { codec: this.#codec, expectConflict })
+    const handle = this.client.bucket(this.#reader.name, { ...HANDLE, codec: this.#codec, expectConflict })
     // A bucket with keys accepts only the default durability and N, so other values must be set before the write.
     const watch = durability === 'durable' && n === N_DEFAULT ? 'after-new-keys' : 'before-each-write'
     const target: Target<T> = { handle, watch: configured?.conflict === 'siblings' ? watch : 'never' }

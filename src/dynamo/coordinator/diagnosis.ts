@@ -1,7 +1,9 @@
 // Works out why a request missed its quorum, and which lower quorum it could meet now. A round gives up as soon as it
 // cannot succeed, so its answers are incomplete. The state of this node's links fills the gaps.
 
+import type { Level } from '../../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import { readGuarantee } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { conditionOfAnswer, type ReplicaCondition } from '../../core/quorum/replica-condition.ts'
 import { partitionId } from '../../core/ring/partition.ts'
@@ -10,6 +12,7 @@ import type {
   Diagnosis,
   ListingShortfall,
   ListOptions,
+  LowerQuorums,
   PutOptions,
   QuorumNotMet,
   ReadPurpose,
@@ -28,6 +31,9 @@ export interface DiagnosisDeps {
 type MissedQuorum = QuorumNotMet | StorageFull | ListingShortfall
 
 type ConditionOf = (member: string) => ReplicaCondition
+
+/** The writes that a key remembers by their idempotency key outside atomic buckets. */
+const REMEMBERED: ReadonlySet<Call['method']> = new Set(['put', 'increment', 'update'])
 
 /** Undefined if the cluster has changed so that the request has no plan any more. */
 export function diagnose(
@@ -85,7 +91,8 @@ function ofKey(
     members.map(conditionOf).filter((condition) => condition === 'up' || condition === alsoUsable).length
   const describe = (members: readonly string[]): Diagnosis['primaries'] =>
     members.map((node) => ({ node, condition: conditionOf(node) }))
-  const common = { step, required, hasTimedOut } as const
+  const takesIdempotencyKey = isAtomic || (REMEMBERED.has(method) && !('lease' in plan.options))
+  const common = { step, required, hasTimedOut, takesIdempotencyKey } as const
 
   // The key that stopped a transaction need not be its first.
   const acceptors =
@@ -113,8 +120,16 @@ function ofKey(
     readsFor: step === 'read' && isWrite(call) ? purposeOfRead(method, plan.options as PutOptions) : null,
     primaries: describe(step === 'read' ? plan.primaries : plan.writeTargets),
     usable: step === 'read' ? readers : writers,
-    lower: isLower ? { ...(r < plan.r && { r }), ...(w < plan.w && { w }) } : 'none',
+    lower: isLower
+      ? { ...(r < plan.r && lowerR(r, plan.n, plan.earlierW ?? plan.settings.w)), ...(w < plan.w && { w }) }
+      : 'none',
   }
+}
+
+/** `r` is the number of primary replicas that can answer. */
+function lowerR(r: number, n: number, bucketW: Level): LowerQuorums {
+  const facts = { n, requestR: r, primariesCounted: r, primariesHolding: r, fallbackCount: 0 }
+  return { r, isReadStrict: readGuarantee({ ...facts, bucketW: effectiveQuorum(bucketW, n) }) === 'strict' }
 }
 
 function purposeOfRead(method: Call['method'], { precondition, context, lease }: PutOptions): ReadPurpose {
@@ -130,7 +145,7 @@ function ofListing(
   anyConditionOf: ConditionOf,
   hasTimedOut: boolean,
 ): Diagnosis {
-  const { settings, version } = settingsOf(bucket)
+  const { settings, version, earlierW } = settingsOf(bucket)
   const conditionOf: ConditionOf = (member) => {
     const condition =
       version === NOT_FINALIZED && anyConditionOf(member) === 'up' ? 'unsettled' : anyConditionOf(member)
@@ -142,7 +157,7 @@ function ofListing(
   let worst = partition
   for (let at = 0; at < ring.partitions; at++) if (usableIn(at) < usableIn(worst)) worst = at
   const r = usableIn(worst)
-  const lower = r > 0 && r < required ? { r } : 'none'
+  const lower = r > 0 && r < required ? lowerR(r, readersOf(worst).length, earlierW ?? settings.w) : 'none'
   return {
     step: 'read',
     readsFor: null,
@@ -150,6 +165,7 @@ function ofListing(
     primaries: readersOf(worst).map((node) => ({ node, condition: conditionOf(node) })),
     usable: r,
     hasTimedOut,
+    takesIdempotencyKey: false,
     lower: settings.conflict === 'atomic' || forDeletion !== undefined ? 'fixed' : lower,
   }
 }

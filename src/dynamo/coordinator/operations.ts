@@ -411,7 +411,16 @@ export interface Diagnosis {
   readonly usable: number
   readonly hasTimedOut: boolean
   /** The highest R and W with which the request would succeed. `fixed` if it cannot choose, `none` if none would do. */
-  readonly lower: { readonly r?: number; readonly w?: number } | 'fixed' | 'none'
+  readonly lower: LowerQuorums | 'fixed' | 'none'
+  /** Whether an idempotency key makes the attempts of this write count once. */
+  readonly takesIdempotencyKey: boolean
+}
+
+export interface LowerQuorums {
+  readonly r?: number
+  readonly w?: number
+  /** Whether a read at `r` is still strict. */
+  readonly isReadStrict?: boolean
 }
 
 /** The bucket's mode is not the operation's `expectConflict`. Nothing was applied. */

@@ -96,7 +96,9 @@ function describe(answer: Answer, problem: JsonObject, code: string): string {
   if (code === 'tls-required') lines.push(`  use --url ${shellWord(answer.origin.replace('http:', 'https:'))}`)
   const outcome = textAt(problem, 'outcome')
   if (outcome === 'unknown' && code !== 'members-unreachable')
-    lines.push('  the write may or may not appear later; retry it with the same --idempotency-key')
+    lines.push(
+      '  the write may or may not appear later; if the command takes --idempotency-key, retry with the same one',
+    )
   return lines.map(escapeText).join('\n')
 }
 

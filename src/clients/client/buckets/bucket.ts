@@ -20,7 +20,7 @@ import {
   waitMsOf,
 } from '../arguments.ts'
 import { type BeforeClear, clearBucket } from './bucket-admin.ts'
-import type { Call } from '../routing/call.ts'
+import type { Call, CallSpec } from '../routing/call.ts'
 import { updateCombiner } from '../keys/combined-updates.ts'
 import { writeCombiner } from '../keys/combined-writes.ts'
 import type { Computations } from '../leases/computations.ts'
@@ -73,6 +73,7 @@ import type {
 } from '../api/types.ts'
 import { update } from '../keys/update.ts'
 import { expiryOf, Values } from '../values/values.ts'
+import { inAdapterTerms, inClientTerms, OF_ADAPTER } from '../session/advice.ts'
 import { usersKeyOf } from '../session/write-numbers.ts'
 
 const WAIT = ['timeout', 'signal']
@@ -111,6 +112,7 @@ export class BucketHandle<T> implements Bucket<T> {
   readonly #session: Session
   readonly #computations: Computations
   readonly #locks: Locks
+  readonly #explain: typeof inClientTerms
   readonly #defaults: BucketOptions<T>
   readonly #values: Values<T>
   readonly #beforeClear: BeforeClear | undefined
@@ -137,6 +139,7 @@ export class BucketHandle<T> implements Bucket<T> {
     this.#computations = computations
     this.#locks = locks
     this.#defaults = { ...options }
+    this.#explain = OF_ADAPTER in options ? inAdapterTerms : inClientTerms
     this.#values = new Values(name, options, session.warnings)
     this.#beforeClear = beforeClear
     this.#combineWrites = writeCombiner(session)
@@ -568,13 +571,14 @@ export class BucketHandle<T> implements Bucket<T> {
     this.#values.checkIncrement(key, values)
   }
 
-  #listOptions(options: PageOptions, known: readonly string[]): PageOptions & KeysOptions {
+  #listOptions(options: PageOptions, known: readonly string[]): PageOptions & KeysOptions & Pick<CallSpec, 'explain'> {
     checkOptions(options, known)
     checkQuorum(options)
     const { limit = Infinity } = options
     if (limit !== Infinity && !(Number.isInteger(limit) && limit >= 1))
       throw invalid(`limit must be a whole number from 1 (got ${shown(limit)})`)
-    return { ...options, r: options.r ?? this.#defaults.r, timeout: options.timeout ?? this.#defaults.timeout }
+    const { r = this.#defaults.r, timeout = this.#defaults.timeout } = options
+    return { ...options, r, timeout, explain: this.#explain }
   }
 
   #entryOf(key: string, { values, context, etag, revision, receipt }: Success): Entry<T> {
@@ -657,7 +661,7 @@ export class BucketHandle<T> implements Bucket<T> {
     const isWrite = op !== 'get'
     const id = keyId(this.name, key)
     if (isWrite) this.#computations.detach(id)
-    return this.#session.call(describe, isWrite, { timeout, signal }, (call) =>
+    return this.#session.call(describe, isWrite, { timeout, signal, explain: this.#explain }, (call) =>
       this.#session.queues.run(id, { call, isWrite, shares, combinable, run: (begun) => perform(call, begun) }),
     )
   }

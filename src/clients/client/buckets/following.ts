@@ -8,6 +8,7 @@ import { feedRequest, jsonReplyOf } from '../transport/http.ts'
 import { itemsOf, type ListedPage } from './listing.ts'
 import { poll, type Poll, pollKey, type PollOptions } from '../keys/long-poll.ts'
 import { isRecord, malformed, type Success } from '../operations.ts'
+import { withoutLowerQuorum } from '../session/advice.ts'
 import type { Session } from '../session/session.ts'
 import { nodeTimeoutMs, sendSingle } from '../requests/single-request.ts'
 import { clearTimeout, setTimeout } from '../time.ts'
@@ -133,7 +134,7 @@ export function followFeed(
       // item.
       const since = typeof context === 'string' ? { context } : { r: 'all' as const }
       const found = await sendSingle(endpoint, { op: 'get', bucket, key: String(key), ...since }, timeoutMs, signal)
-      if (!found.ok) return found
+      if (!found.ok) return { ...found, message: withoutLowerQuorum(found.message) }
       if (found.values.length > 0) items.set(String(key), found)
     }
     return { ok: true, keys: changes.map(({ key }) => String(key)), items, cursor: next, more: more === true }

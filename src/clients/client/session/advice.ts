@@ -61,6 +61,10 @@ const NAMES: readonly (readonly [node: RegExp, client: string])[] = [
   [/\bQuorate-Context\b/, 'the context'],
   [/(?:the headers? )?\bQuorate-R:/, 'r:'],
   [/(?:the header )?\bQuorate-W:/, 'w:'],
+  [/"([rw])": (\d+)(?: in the operation)?/g, '$1: $2'],
+  // Only some calls take these two options.
+  [/ unless both attempts have the same idempotency-?key/i, ''],
+  [/\. With \?salvage=true .*$/, ''],
   [/(?:^the header )?\bidempotency-key\b/i, 'idempotencyKey'],
   [/^(?:the header )?quorate-(r|w|ttl|context|timeout|lease)\b/, '$1'],
 ]
@@ -69,4 +73,16 @@ export function inClientTerms({ code, message, problem }: Failure): string {
   if (problem === undefined) return message
   const worded = WORDINGS.get(code)?.(problem, message) ?? message
   return NAMES.reduce((text, [node, client]) => text.replace(node, client), worded)
+}
+
+/** For a caller that cannot pass `r` or `w`. */
+export function withoutLowerQuorum(message: string): string {
+  return message.replace(/\. It would work now with .*$/, '')
+}
+
+/** Marks the options of a bucket handle that an adapter uses. An adapter's user cannot pass options to its calls. */
+export const OF_ADAPTER: unique symbol = Symbol.for('quorate.ofAdapter')
+
+export function inAdapterTerms(failure: Failure): string {
+  return withoutLowerQuorum(inClientTerms(failure))
 }

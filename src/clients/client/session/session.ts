@@ -4,7 +4,7 @@
 import { inClientTerms } from './advice.ts'
 import { invalid, timeoutMsOf } from '../arguments.ts'
 import { isLinearizable, WriteAttempts } from './write-attempts.ts'
-import { Call } from '../routing/call.ts'
+import { Call, type CallSpec } from '../routing/call.ts'
 import { ContextMemory } from './context-memory.ts'
 import { AuthError, ClosedError, type QuorateError, UnavailableError } from '../errors/errors.ts'
 import { HotReads } from '../routing/hot-reads.ts'
@@ -99,13 +99,13 @@ export class Session {
   call<T>(
     describe: () => string,
     isWrite: boolean,
-    { timeout, signal }: WaitOptions,
+    { timeout, signal, explain = inClientTerms }: WaitOptions & Pick<CallSpec, 'explain'>,
     work: (call: Call) => Promise<T>,
   ): Promise<T> {
     this.checkCall(describe, isWrite, signal)
     const timeoutMs = timeout === undefined ? this.timeoutMs : timeoutMsOf(timeout)
     this.#calls++
-    const spec = { describe, isWrite, timeoutMs, signal, explain: inClientTerms }
+    const spec = { describe, isWrite, timeoutMs, signal, explain }
     return new Call(spec, this.topology).run(work, this.#endCall)
   }
 

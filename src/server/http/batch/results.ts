@@ -79,7 +79,8 @@ export function problemResult({ code, detail, fields, headers }: Problem): Resul
 
 function failureResult(scope: ResultScope, asked: Asked, outcome: Failure | Rejected): Result {
   if (outcome.type === 'rejected') return problemResult(refusalOfRejected(outcome))
-  return withReceipt(problemResult(problemOfFailure(outcome, asked.conditions)), scope, asked, outcome)
+  const problem = problemOfFailure(outcome, { headers: asked.conditions, isOperation: true })
+  return withReceipt(problemResult(problem), scope, asked, outcome)
 }
 
 export function withReceipt(result: Result, { node }: ResultScope, { request }: Asked, outcome: Receipted): Result {

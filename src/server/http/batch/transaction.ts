@@ -141,7 +141,8 @@ export function problemOfTransaction(
 }
 
 function problemOfAbort({ failure, isReplayed }: Aborted<OperationResult>, conditions: IncomingHttpHeaders): Problem {
-  const problem = failure.type === 'not-found' ? problemOfMiss() : problemOfFailure(failure as Failure, conditions)
+  const problem =
+    failure.type === 'not-found' ? problemOfMiss() : problemOfFailure(failure as Failure, { headers: conditions })
   const { code, detail, headers } = problem
   if (!isReplayed) return { code, detail, fields: { etag: headers?.['etag'] } }
   const earlier = 'it failed in an earlier request with this Idempotency-Key; use a new one to try again'

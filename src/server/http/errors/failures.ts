@@ -1,14 +1,13 @@
 // Maps outcomes and coded errors of the lower modules to problems. Retry-After is set only if nothing was applied.
 
 import { membersIn, roomRefusal } from '../../../core/removal/room.ts'
-import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure, ListOutcome, UpgradeRequired, WrongBucketMode } from '../../../dynamo/coordinator/operations.ts'
 import type { BucketOutcome, CancelOutcome, DeleteBucketOutcome, MembersOutcome } from '../../node/api.ts'
 import { type ErrorCode, QuorateError } from '../../../errors.ts'
 import { OVERLOADED } from '../../service/admission.ts'
 import type { ChangesFailure, FirstWriteRefusal, LeaseResult, Rejected, RejectReason } from '../../service/requests.ts'
 import { shortfallOf } from '../../service/shortfall.ts'
-import { whyListingFailed, whyQuorumNotMet, whyStorageFull, withFixedQuorum } from './missed-quorums.ts'
+import { type Sent, whyListingFailed, whyQuorumNotMet, whyStorageFull, withFixedQuorum } from './missed-quorums.ts'
 import { whyPreconditionFailed } from './preconditions.ts'
 import { type Problem, type ProblemCode, Refusal, refusalOf } from './problems.ts'
 import { problemOfSnapshot } from './snapshot-failures.ts'
@@ -109,7 +108,7 @@ const DETAILS = {
     'leases need a bucket with eviction; create one with {"preset": "cache"}, or read without a lease',
 }
 
-export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders): Problem {
+export function problemOfFailure(failure: Failure, sent: Sent): Problem {
   switch (failure.type) {
     case 'bad-quorum':
       return { code: 'bad-quorum', detail: failure.detail }
@@ -118,7 +117,7 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       const { counted: acknowledged } = shortfallOf(failure)
       return {
         code: 'quorum-not-met',
-        detail: whyQuorumNotMet(failure),
+        detail: whyQuorumNotMet(failure, sent),
         fields: { operation, required, acknowledged, replicas, outcome },
         ...(outcome === 'not-applied' && { headers: RETRY }),
       }
@@ -126,11 +125,11 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
     case 'precondition-failed':
       return {
         code: 'precondition-failed',
-        detail: whyPreconditionFailed(headers, 'key', failure.etag, true),
+        detail: whyPreconditionFailed(sent.headers ?? {}, 'key', failure.etag, true),
         ...(failure.etag !== null && { headers: { etag: `"${failure.etag}"` } }),
       }
     case 'storage-full':
-      return { code: 'storage-full', detail: whyStorageFull(failure), fields: { outcome: failure.outcome } }
+      return { code: 'storage-full', detail: whyStorageFull(failure, sent), fields: { outcome: failure.outcome } }
     case 'too-many-siblings':
       return {
         code: 'too-many-siblings',
@@ -256,6 +255,7 @@ function upgradeRequired({ feature, members }: UpgradeRequired): Problem {
 export function problemOfListing(
   outcome: Exclude<ListOutcome, { readonly type: 'page' }>,
   bucket: string,
+  sent: Sent = {},
   maySalvage = false,
 ): Problem {
   switch (outcome.type) {
@@ -279,7 +279,7 @@ export function problemOfListing(
       const { counted: acknowledged } = shortfallOf(outcome)
       return {
         code: 'quorum-not-met',
-        detail: whyListingFailed(outcome, maySalvage),
+        detail: whyListingFailed(outcome, sent, maySalvage),
         fields: { operation: 'read', partition, required, acknowledged, cursor, outcome: 'not-applied' },
         headers: RETRY,
       }

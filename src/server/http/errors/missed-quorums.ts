@@ -1,15 +1,27 @@
 // Builds the error message for a missed quorum from its diagnosis: which step failed, what is wrong with each primary
 // replica, what became of the write, and what would work now.
+//
+// Invariant: the advice names an option in the place where it takes effect for the request that failed.
 
+import type { IncomingHttpHeaders } from 'node:http'
 import { conditionOfAnswer, type ReplicaCondition } from '../../../core/quorum/replica-condition.ts'
 import type {
   Diagnosis,
   ListingShortfall,
+  LowerQuorums,
   QuorumNotMet,
   ReadPurpose,
   StorageFull,
 } from '../../../dynamo/coordinator/operations.ts'
 import { LOCKED } from '../../service/shortfall.ts'
+
+/** Where the failed request has its options. */
+export interface Sent {
+  readonly headers?: IncomingHttpHeaders
+  readonly query?: Readonly<Record<string, unknown>>
+  /** Set for an operation of a batch, whose fields override the batch's headers and query. */
+  readonly isOperation?: true
+}
 
 const PURPOSES: Readonly<Record<ReadPurpose, string>> = {
   overwrite: 'the write first reads the key, to find the values that it overwrites',
@@ -35,35 +47,39 @@ const CONDITIONS: Readonly<Record<Exclude<ReplicaCondition, 'up'>, readonly [str
   ],
 }
 
-const FATES = { 'not-applied': '; nothing was written', unknown: '; the write may surface later' } as const
-
 const SALVAGE = 'With ?salvage=true it lists what the reachable replicas hold, but may omit keys or show deleted ones'
 
 const ALL = new Intl.ListFormat('en-GB', { type: 'conjunction' })
 const ANY = new Intl.ListFormat('en-GB', { type: 'disjunction' })
 
-export function whyQuorumNotMet(failure: QuorumNotMet): string {
+export function whyQuorumNotMet(failure: QuorumNotMet, sent: Sent): string {
   const diagnosis = failure.diagnosis ?? diagnosisOfAnswers(failure)
-  const fate = diagnosis.step === 'write' || diagnosis.readsFor !== null ? FATES[failure.outcome] : ''
+  const fate = diagnosis.step === 'write' || diagnosis.readsFor !== null ? fateOf(failure, sent) : ''
   if (failure.isLocked) return `${LOCKED}${fate}. Repeat the request`
-  return `${causeOf(diagnosis)}${fate}. ${wayOut(diagnosis, failure.outcome === 'unknown')}`
+  return `${causeOf(diagnosis)}${fate}. ${wayOut(diagnosis, sent)}`
 }
 
-export function whyListingFailed(failure: ListingShortfall, maySalvage: boolean): string {
+export function whyListingFailed(failure: ListingShortfall, sent: Sent, maySalvage: boolean): string {
   const diagnosis = failure.diagnosis ?? diagnosisOfAnswers({ ...failure, operation: 'read' })
-  const detail = `for some keys of the listing, ${causeOf(diagnosis)}. ${wayOut(diagnosis, false)}`
+  const detail = `for some keys of the listing, ${causeOf(diagnosis)}. ${wayOut(diagnosis, sent)}`
   const isStuck = typeof diagnosis.lower === 'string' && diagnosis.usable < diagnosis.required
   return isStuck && maySalvage ? `${detail}. ${SALVAGE}` : detail
 }
 
-export function whyStorageFull({ diagnosis, outcome }: StorageFull): string {
+export function whyStorageFull(failure: StorageFull, sent: Sent): string {
+  const { diagnosis } = failure
   const faults = diagnosis === undefined ? '' : faultsOf(diagnosis)
-  const cause = `too few replicas have capacity for this write${faults && `: ${faults}`}${FATES[outcome]}`
+  const cause = `too few replicas have capacity for this write${faults && `: ${faults}`}${fateOf(failure, sent)}`
   const room =
     'A full replica still serves reads and deletes, so make room by deleting keys, or give it more memory or disk'
-  return typeof diagnosis?.lower === 'object'
-    ? `${cause}. ${room}. ${wayOut(diagnosis, outcome === 'unknown')}`
-    : `${cause}. ${room}`
+  return typeof diagnosis?.lower === 'object' ? `${cause}. ${room}. ${wayOut(diagnosis, sent)}` : `${cause}. ${room}`
+}
+
+function fateOf({ outcome, diagnosis }: QuorumNotMet | StorageFull, { isOperation }: Sent): string {
+  if (outcome === 'not-applied') return '; nothing was written'
+  const key = isOperation ? 'idempotencyKey' : 'Idempotency-Key'
+  const unless = diagnosis?.takesIdempotencyKey ? ` unless both attempts have the same ${key}` : ''
+  return `; the write may surface later, so a retry may apply it twice${unless}`
 }
 
 /**
@@ -84,7 +100,16 @@ function diagnosisOfAnswers({
 }: Pick<QuorumNotMet, 'operation' | 'required' | 'replicas'>): Diagnosis {
   const primaries = replicas.map(({ node, answer }) => ({ node, condition: conditionOfAnswer(answer) }))
   const usable = primaries.filter(({ condition }) => condition === 'up').length
-  return { step: operation, readsFor: null, required, primaries, usable, hasTimedOut: false, lower: 'fixed' }
+  return {
+    step: operation,
+    readsFor: null,
+    required,
+    primaries,
+    usable,
+    hasTimedOut: false,
+    lower: 'fixed',
+    takesIdempotencyKey: false,
+  }
 }
 
 function causeOf(diagnosis: Diagnosis): string {
@@ -113,16 +138,12 @@ function faultsOf({ primaries, hasTimedOut }: Diagnosis): string {
   return clauses.join(', and ')
 }
 
-function wayOut(
-  { step, readsFor, required, primaries, usable, lower, hasTimedOut }: Diagnosis,
-  mayApply: boolean,
-): string {
-  const twice = mayApply ? '. A repeated write may be applied twice' : ''
+function wayOut({ step, readsFor, required, primaries, usable, lower, hasTimedOut }: Diagnosis, sent: Sent): string {
   const maybeSlow = hasTimedOut && primaries.some(({ condition }) => condition === 'silent')
   const patience = maybeSlow ? 'A replica that is only slow needs a longer timeout. ' : ''
-  if (typeof lower === 'object') return patience + withLowerQuorum(lower, step === 'write' || readsFor !== null) + twice
+  if (typeof lower === 'object') return patience + withLowerQuorum(lower, step === 'write' || readsFor !== null, sent)
   const absent = namesOf(primaries.filter(({ condition }) => condition !== 'up'))
-  if (usable >= required || absent.length === 0) return `Enough replicas are up, so repeat the request${twice}`
+  if (usable >= required || absent.length === 0) return 'Enough replicas are up, so repeat the request'
   // With one replica back, the next answer can offer a lower quorum.
   const missing = lower === 'fixed' ? Math.min(required - usable, absent.length) : 1
   const why = lower === 'fixed' ? 'Its quorum cannot be lowered' : 'No lower quorum would help'
@@ -138,16 +159,27 @@ function someOf(members: readonly string[], count: number): string {
   return count === members.length ? `${ALL.format(members)} are` : `${count} of ${ALL.format(members)} are`
 }
 
-function withLowerQuorum({ r, w }: Exclude<Diagnosis['lower'], string>, isWrite: boolean): string {
-  const headers: string[] = []
+function withLowerQuorum(lower: LowerQuorums, isWrite: boolean, sent: Sent): string {
+  const { r, w, isReadStrict } = lower
   const prices: string[] = []
-  if (r !== undefined) {
-    headers.push(`Quorate-R: ${r}`)
+  if (r !== undefined && !isReadStrict)
     prices.push(isWrite ? 'it may overlook a newer value on the other replicas' : 'the answer may be out of date')
-  }
-  if (w !== undefined) {
-    headers.push(`Quorate-W: ${w}`)
+  if (w !== undefined)
     prices.push(`only ${w === 1 ? 'one node' : `${w} nodes`} may hold the write until the others are back`)
-  }
-  return `It would work now with the ${headers.length === 1 ? 'header' : 'headers'} ${headers.join(' and ')}, but then ${prices.join(', and ')}`
+  const advice = `It would work now with ${asOptions(lower, sent)}`
+  return prices.length === 0 ? advice : `${advice}, but then ${prices.join(', and ')}`
+}
+
+/** A header and a query parameter must agree, so a request that has both is told to change both. */
+function asOptions(lower: LowerQuorums, { headers = {}, query = {}, isOperation }: Sent): string {
+  const names = (['r', 'w'] as const).filter((name) => lower[name] !== undefined)
+  if (isOperation) return `${names.map((name) => `"${name}": ${lower[name]}`).join(' and ')} in the operation`
+  const parameters = names.filter((name) => query[name] !== undefined).map((name) => `${name}=${lower[name]}`)
+  const lines = names
+    .filter((name) => query[name] === undefined || headers[`quorate-${name}`] !== undefined)
+    .map((name) => `Quorate-${name.toUpperCase()}: ${lower[name]}`)
+  const forms: string[] = []
+  if (parameters.length > 0) forms.push(`?${parameters.join('&')}`)
+  if (lines.length > 0) forms.push(`the ${lines.length === 1 ? 'header' : 'headers'} ${lines.join(' and ')}`)
+  return forms.join(' and ')
 }

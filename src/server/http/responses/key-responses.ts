@@ -93,7 +93,7 @@ export function getResponse(
     case 'context-too-large':
       return problemResponse(headers, { code: outcome.type, detail: 'the key’s causal context does not fit in 4 KiB' })
     default:
-      return problemResponse(headers, problemOfFailure(outcome, request.headers))
+      return problemResponse(headers, problemOfFailure(outcome, request))
   }
 }
 
@@ -192,7 +192,7 @@ export function putResponse(
   readable?: ReadableClock,
 ): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
-  if (outcome.type !== 'stored') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  if (outcome.type !== 'stored') return problemResponse(headers, problemOfFailure(outcome, request))
   const { context, representation, siblings, etag } = outcome
   addContext(headers, context, readable)
   const shown =
@@ -220,7 +220,7 @@ export function deleteResponse(
   readable?: ReadableClock,
 ): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
-  if (outcome.type !== 'deleted') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  if (outcome.type !== 'deleted') return problemResponse(headers, problemOfFailure(outcome, request))
   addContext(headers, outcome.context, readable)
   if (outcome.version !== null) addVersionId(headers, outcome.version, readable?.dots)
   return { status: 204, headers, body: null }
@@ -240,7 +240,7 @@ export function touchResponse(
 
 export function incrementResponse(node: NodeApi, request: HttpKeyRequest, outcome: Incremented | Failure): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
-  if (outcome.type !== 'incremented') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  if (outcome.type !== 'incremented') return problemResponse(headers, problemOfFailure(outcome, request))
   addWritten(headers, null, outcome.etag, outcome.expiresAtMs)
   headers.push('content-type', 'application/json')
   return { status: 200, headers, body: Buffer.from(`${JSON.stringify({ value: jsonInteger(outcome.value) })}\n`) }
@@ -248,13 +248,13 @@ export function incrementResponse(node: NodeApi, request: HttpKeyRequest, outcom
 
 export function renewResponse(node: NodeApi, request: HttpKeyRequest, outcome: RenewOutcome): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
-  if (outcome.type !== 'renewed') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  if (outcome.type !== 'renewed') return problemResponse(headers, problemOfFailure(outcome, request))
   return { status: 204, headers, body: null }
 }
 
 export function updateResponse(node: NodeApi, request: HttpKeyRequest, outcome: UpdatedResult | Failure): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
-  if (outcome.type !== 'updated') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  if (outcome.type !== 'updated') return problemResponse(headers, problemOfFailure(outcome, request))
   addWritten(headers, outcome.context, outcome.etag, outcome.expiresAtMs)
   headers.push('content-type', 'application/json', 'x-content-type-options', 'nosniff')
   return { status: 200, headers, body: asBuffer(outcome.body) }

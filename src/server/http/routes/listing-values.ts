@@ -11,6 +11,7 @@ import type { GetResult, ItemState, ListRequest, PageResult } from '../../servic
 import { endingInList } from '../batch/formats.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import { NO_ROOM, problemOfFailure, refusalOfRejected } from '../errors/failures.ts'
+import type { Sent } from '../errors/missed-quorums.ts'
 import { itemJson } from '../responses/items.ts'
 import { PAGE_BYTES_MAX } from '../limits.ts'
 import type { Problem } from '../errors/problems.ts'
@@ -22,6 +23,7 @@ export interface ListingValuesDeps {
   readonly reserve: (bytes: number) => boolean
   /** Gets the size that the page's values are expected to reach. If it returns false, the page ends early. */
   readonly expect: (bytes: number) => boolean
+  readonly sent: Sent
 }
 
 /** An encoded item, `gone` if the key has lost its value since it was listed, or why it could not be read. */
@@ -76,7 +78,7 @@ function encodeFound(
 
 /** Reads and encodes the keys' values. A key that was not read, because the page ends before it, has no entry. */
 async function readAll(
-  { service, scheduler, reserve, expect }: ListingValuesDeps,
+  { service, scheduler, reserve, expect, sent }: ListingValuesDeps,
   request: ListRequest,
   keys: readonly string[],
   beganAtMs: number,
@@ -105,7 +107,7 @@ async function readAll(
       salvage: request.salvage,
       arrivedBeforeDrain: true,
     }
-    let read = itemOf(bucket, key, await service.call('get', options))
+    let read = itemOf(bucket, key, await service.call('get', options), sent)
     if (Buffer.isBuffer(read) && !reserve(read.length)) read = NO_ROOM
     if (Buffer.isBuffer(read)) {
       bytesRead += read.length
@@ -139,11 +141,11 @@ function bodyOf(request: ListRequest, page: PageResult, reads: readonly (Read | 
   return encodePage({ keys, cursor: page.cursor, more: page.more, ...flags }, items)
 }
 
-function itemOf(bucket: string, key: string, outcome: GetResult): Read {
+function itemOf(bucket: string, key: string, outcome: GetResult, sent: Sent): Read {
   // A key that was listed a moment ago has been deleted, and not lost.
   if (outcome.type === 'not-found' || (outcome.type === 'value-lost' && outcome.isAbsent)) return 'gone'
   if (outcome.type === 'rejected') return refusalOfRejected(outcome)
-  if (outcome.type !== 'found') return problemOfFailure(outcome, {})
+  if (outcome.type !== 'found') return problemOfFailure(outcome, sent)
   return Buffer.from(itemJson(bucket, key, outcome))
 }
 

@@ -12,6 +12,7 @@ import type { LowPriorityBatches } from '../batch/low-priority.ts'
 import type { BodyBudget } from '../requests/body-budget.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { NO_ROOM, problemOfListing, refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
+import type { Sent } from '../errors/missed-quorums.ts'
 import { callerOf } from '../connections/incoming-request.ts'
 import { PAGE_BYTES_MAX, SMALL_BODY_BYTES } from '../limits.ts'
 import { jsonLine, jsonRoutes } from './json-routes.ts'
@@ -126,7 +127,9 @@ async function buildPage(
   const outcome = await service.call('list', { ...listing, resizeRoom: (bytes) => room.resize(bytes) })
   if (room.isRefused) throw NO_ROOM
   if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
-  if (outcome.type !== 'page') return problemOfListing(outcome, listing.bucket, !listing.lines && !listing.salvage)
+  const sent = reply.request as Sent
+  if (outcome.type !== 'page')
+    return problemOfListing(outcome, listing.bucket, sent, !listing.lines && !listing.salvage)
   const reserve = responses.openFor(reply.raw)
   if (outcome.exported !== undefined) {
     const body = pageOfLines(outcome, outcome.exported)
@@ -140,7 +143,12 @@ async function buildPage(
   }
   const keysBytes = room.bytes
   const expect = (bytes: number): boolean => room.resize(keysBytes + bytes)
-  const page = await pageWithValues({ service, scheduler, reserve, expect }, listing, outcome, reply.request.routedAtMs)
+  const page = await pageWithValues(
+    { service, scheduler, reserve, expect, sent },
+    listing,
+    outcome,
+    reply.request.routedAtMs,
+  )
   if (!Buffer.isBuffer(page)) throw refusalOf(page)
   return page
 }

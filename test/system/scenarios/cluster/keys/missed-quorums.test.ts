@@ -1,10 +1,14 @@
 // The error of a missed quorum names the failed step and the faulty replicas, and ends with advice that works. One table
-// has each operation of each mode under each fault, through a replica of the key and through another node.
+// has each operation of each mode under each fault, through a replica of the key and through another node. Each
+// error is worded for every place in which a request can have its options, and its advice is followed literally.
 
 import { describe, expect, test } from 'vitest'
 import type { BucketSettings } from '../../../../../src/core/membership/bucket-settings.ts'
 import type { Failure, ListingShortfall, Operations } from '../../../../../src/dynamo/coordinator/operations.ts'
 import { problemOfFailure, problemOfListing } from '../../../../../src/server/http/errors/failures.ts'
+import type { Sent } from '../../../../../src/server/http/errors/missed-quorums.ts'
+import { OPTIONS } from '../../../../../src/server/http/options.ts'
+import { readLevel } from '../../../../../src/server/http/requests/request-headers.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, KEY, nodeOf, Scenario } from '../scenario.ts'
 
@@ -13,7 +17,7 @@ const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('7') }
 
 interface Operation {
   readonly method: keyof Operations
-  readonly options?: object
+  readonly options?: Readonly<Record<string, unknown>>
   /** What the error must say about the read that the write needs. */
   readonly readsTo?: RegExp
 }
@@ -27,10 +31,17 @@ const INCREMENT: Operation = { method: 'increment', options: { by: 1n } }
 const IF_PRESENT = { precondition: { type: 'match', etags: '*' } }
 const PLAIN = {
   get: GET,
+  'get from all': { method: 'get', options: { r: 'all' } },
   list: LIST,
+  'list from all': { method: 'list', options: { ...LIST.options, r: 'all' } },
   put: PUT,
   'put to all': { method: 'put', options: { content, w: 'all' } },
   overwrite: { method: 'put', options: { content, context: 'latest' }, readsTo: /values that it overwrites/ },
+  'overwrite all': {
+    method: 'put',
+    options: { content, context: 'latest', r: 'all', w: 'all' },
+    readsTo: /overwrites/,
+  },
   'conditional put': { method: 'put', options: { content, ...IF_PRESENT }, readsTo: /check its condition/ },
 } satisfies Record<string, Operation>
 const TRANSACTION: Operation = {
@@ -94,13 +105,35 @@ async function inflict(s: Scenario, faults: ReadonlyMap<Host, Fault>): Promise<v
   }
 }
 
-/** Returns the error's detail, or null if the request succeeds. */
+/** A request's options by place. `fields` are those of an operation in a batch. */
+interface Request {
+  readonly headers: Record<string, string>
+  readonly query: Record<string, string>
+  readonly fields: Record<string, string> | null
+}
+
+const PLACES: Record<string, (quorums: Record<string, string>) => Request> = {
+  header: (quorums) => ({ headers: asHeaders(quorums), query: {}, fields: null }),
+  query: (quorums) => ({ headers: {}, query: { ...quorums }, fields: null }),
+  'header and query': (quorums) => ({ headers: asHeaders(quorums), query: { ...quorums }, fields: null }),
+  'field of an operation': (quorums) => ({ headers: {}, query: {}, fields: { ...quorums } }),
+  'query of a batch': (quorums) => ({ headers: {}, query: { ...quorums }, fields: {} }),
+}
+
+function asHeaders(quorums: Record<string, string>): Record<string, string> {
+  return Object.fromEntries(Object.entries(quorums).map(([name, level]) => [`quorate-${name}`, level]))
+}
+
+/** Words a failure for a request. */
+type Wording = (sent: Sent) => string
+
+/** Returns null if the request succeeds. */
 async function ask(
   s: Scenario,
   through: Host,
   { method, options }: Operation,
   quorums: object,
-): Promise<string | null> {
+): Promise<Wording | null> {
   const { time } = s.cluster
   const began = time.now
   const all = { bucket: BUCKET, key: KEY, timeoutMs: TIMEOUT_MS, ...options, ...quorums }
@@ -113,10 +146,12 @@ async function ask(
     expect(outcome.type).toMatch(/^(found|not-found|stored|deleted|touched|incremented|updated|committed)$/)
     return null
   }
-  const { detail } =
-    method === 'list' ? problemOfListing(outcome as ListingShortfall, BUCKET) : problemOfFailure(outcome as Failure, {})
-  if (time.now - began < TIMEOUT_MS * 0.9) expect(detail).not.toMatch(/time/)
-  return detail
+  const wording: Wording = (sent) =>
+    method === 'list'
+      ? problemOfListing(outcome as ListingShortfall, BUCKET, sent).detail
+      : problemOfFailure(outcome as Failure, sent).detail
+  if (time.now - began < TIMEOUT_MS * 0.9) expect(wording({})).not.toMatch(/time/)
+  return wording
 }
 
 /** Checks that the error names the faulty replicas, and no other. */
@@ -128,12 +163,28 @@ function expectCause(detail: string, faults: ReadonlyMap<Host, Fault>, healthy: 
   for (const { name } of healthy) expect(detail).not.toContain(name)
 }
 
-/** The quorums that the error recommends, or null. */
-function advisedQuorums(detail: string): object | null {
-  const advised = [...detail.matchAll(/Quorate-([RW]): (\d)/g)]
-  if (advised.length === 0) return detail.includes('so repeat the request') ? {} : null
-  expect(detail).toMatch(/It would work now with .*, but then [^.]*(\. A repeated write may be applied twice)?$/)
-  return Object.fromEntries(advised.map(([, name, count]) => [name!.toLowerCase(), Number(count)]))
+/** Changes the request as the error says, and returns the quorums that a node then reads from it. */
+function afterAdvice(request: Request, wording: Wording): object {
+  const { headers, query, fields } = request
+  const detail = wording({ headers, query, ...(fields !== null && { isOperation: true }) })
+  for (const [, name, count] of detail.matchAll(/(Quorate-[RW]): (\d)/g)) headers[name!.toLowerCase()] = count!
+  for (const [, name, count] of detail.matchAll(/[?&]([rw])=(\d)/g)) query[name!] = count!
+  for (const [, name, count] of detail.matchAll(/"([rw])": (\d)/g)) fields![name!] = count!
+  const levelOf = (name: 'r' | 'w') =>
+    OPTIONS[name].type.parse(fields?.[name] ?? '') ?? readLevel(OPTIONS[name], headers, query)
+  return { r: levelOf('r'), w: levelOf('w') }
+}
+
+/** The quorums that the error recommends, which must be the same for every place. Null if it says to wait. */
+function advisedQuorums({ options = {} }: Operation, wording: Wording): object | null {
+  if (!/It would work now|so repeat the request/.test(wording({}))) return null
+  const sent = Object.fromEntries(
+    ['r', 'w'].filter((name) => name in options).map((name) => [name, String(options[name])]),
+  )
+  const advised = afterAdvice(PLACES['header']!(sent), wording)
+  for (const [place, requestOf] of Object.entries(PLACES))
+    expect(afterAdvice(requestOf(sent), wording), place).toEqual(advised)
+  return advised
 }
 
 /** Ends the faults of the members that the errors wait for. A rebuilding member needs the dead one. */
@@ -163,16 +214,20 @@ describe.each(MODES)('%s', (_name, bucket, operations) => {
       const healthy = s.cluster.hosts.filter((host) => !faults.has(host))
       const waiting: Operation[] = []
       for (const operation of Object.values(operations)) {
-        const detail = await ask(s, through, operation, {})
-        if (detail === null) continue
+        // A listing that needs a dead replica fails before it hears that another is rebuilding. The next one says so.
+        const isUninformed = operation === PLAIN['list from all'] && kinds.includes('rebuilding')
+        const wording = await ask(s, through, operation, isUninformed ? { r: 2 } : {})
+        if (wording === null) continue
+        const detail = wording({})
         expectCause(detail, faults, healthy)
         if (detail.includes('That read needs')) expect(detail).toMatch(operation.readsTo!)
-        const quorums = advisedQuorums(detail)
+        const quorums = advisedQuorums(operation, wording)
         if (quorums !== null) expect(await ask(s, through, operation, quorums), detail).toBeNull()
         else {
           expect(detail).toMatch(/(cannot succeed until .* back|more memory or disk)$/)
           // A GET may still find the hint of a write from the outage.
-          if (operation !== GET) expect(await ask(s, through, operation, { r: 1, w: 1 }), detail).not.toBeNull()
+          if (operation.method !== 'get')
+            expect(await ask(s, through, operation, { r: 1, w: 1 }), detail).not.toBeNull()
           waiting.push(operation)
         }
       }
