@@ -6,6 +6,11 @@
  */
 export type ReplicaCondition = 'up' | 'unreachable' | 'silent' | 'rebuilding' | 'not-serving' | 'full' | 'unsettled'
 
+export interface MemberInCondition {
+  readonly node: string
+  readonly condition: ReplicaCondition
+}
+
 const CONDITIONS: ReadonlyMap<string, ReplicaCondition> = new Map([
   ['unreachable', 'unreachable'],
   ['failed', 'silent'],
@@ -21,4 +26,8 @@ const CONDITIONS: ReadonlyMap<string, ReplicaCondition> = new Map([
 /** Any answer that is not listed comes from a replica that works, even one that refuses a ballot or a touch. */
 export function conditionOfAnswer(answer: string): ReplicaCondition {
   return CONDITIONS.get(answer) ?? 'up'
+}
+
+export function countUp(members: readonly MemberInCondition[]): number {
+  return members.filter(({ condition }) => condition === 'up').length
 }

@@ -9,7 +9,7 @@ import { type Change, type Departure, replacementOf, removedBy, layoutAfter } fr
 import type { MemberTable } from '../membership/member-table.ts'
 import { dueRemovals, pendingRemovals } from './replacements.ts'
 import { effectiveQuorum } from '../quorum/level.ts'
-import { partitionId } from '../ring/partition.ts'
+import { partitionId, partitionOf } from '../ring/partition.ts'
 import { Ring } from '../ring/ring.ts'
 
 /**
@@ -32,7 +32,13 @@ export interface Prediction {
 /** Lets the caller do other work during a long computation. */
 export type Pause = () => Promise<unknown>
 
-/** Sums the plans for all replication factors in use, with a pause between them. */
+/** The plan for one replication factor. `atRisk` has the numbers of the partitions that are at risk. */
+type FactorPlan = Omit<Prediction, 'quorumsAtRisk'> & { readonly atRisk: readonly number[] }
+
+/**
+ * Sums the plans for all replication factors in use, with a pause between them. A partition that is at risk under
+ * several of them counts once.
+ */
 export async function planOf(
   table: MemberTable,
   changes: readonly Change[],
@@ -40,21 +46,22 @@ export async function planOf(
   conditions: ReadonlyMap<string, MemberCondition>,
   pause: Pause,
 ): Promise<Prediction> {
-  const plans: Prediction[] = []
+  const plans: FactorPlan[] = []
   for (const [n, alike] of [...Map.groupBy(buckets, (bucket) => bucket.n)].sort(([a], [b]) => a - b)) {
     if (plans.length > 0) await pause()
     plans.push(planOfFactor(table, changes, n, alike, conditions))
   }
-  return plans.reduce(together)
+  const { atRisk, ...sum } = plans.reduce(together)
+  return { ...sum, quorumsAtRisk: new Set(atRisk).size }
 }
 
 /** Adds two plans that list the same members in the same order. */
-function together(a: Prediction, b: Prediction): Prediction {
+function together(a: FactorPlan, b: FactorPlan): FactorPlan {
   return {
     replicationFactors: [...a.replicationFactors, ...b.replicationFactors],
     homesMoved: a.homesMoved + b.homesMoved,
     homes: a.homes + b.homes,
-    quorumsAtRisk: a.quorumsAtRisk + b.quorumsAtRisk,
+    atRisk: [...a.atRisk, ...b.atRisk],
     away: [...new Set([...a.away, ...b.away])].sort(),
     needsForce: a.needsForce || b.needsForce,
     members: a.members.map(({ name, before, after }, i) => ({
@@ -72,7 +79,7 @@ function planOfFactor(
   n: number,
   buckets: readonly BucketSettings[],
   conditions: ReadonlyMap<string, MemberCondition>,
-): Prediction {
+): FactorPlan {
   const { transitions, params } = table
   const { layouts, next, step } = transitions
   const levels = [...new Set(buckets.map(({ w }) => w))]
@@ -130,7 +137,7 @@ function planOfFactor(
     replicationFactors: [n],
     homesMoved: moved,
     homes: params.partitions * after.effectiveN(n),
-    quorumsAtRisk: atRisk.length,
+    atRisk: atRisk.map(partitionOf),
     away: [...away].sort(),
     needsForce: (isRemoval && atRisk.length > 0) || memberThatMustStay(table, changes.map(unforced)) !== null,
     members: names.map((name) => ({ name, before: owned(start, name), after: owned(after, name) })),

@@ -5,7 +5,7 @@ import type { Level } from '../../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { readGuarantee } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
-import { conditionOfAnswer, type ReplicaCondition } from '../../core/quorum/replica-condition.ts'
+import { conditionOfAnswer, countUp, type ReplicaCondition } from '../../core/quorum/replica-condition.ts'
 import { partitionId } from '../../core/ring/partition.ts'
 import { type Call, isWrite, optionsAt } from './calls.ts'
 import type {
@@ -29,6 +29,8 @@ export interface DiagnosisDeps {
 }
 
 type MissedQuorum = QuorumNotMet | StorageFull | ListingShortfall
+
+type Layout = Pick<Diagnosis, 'required' | 'primaries'>
 
 type ConditionOf = (member: string) => ReplicaCondition
 
@@ -87,19 +89,27 @@ function ofKey(
     const condition = anyConditionOf(member)
     return condition === 'full' && !needsRoom ? 'up' : condition
   }
-  const count = (members: readonly string[], alsoUsable: ReplicaCondition = 'up'): number =>
-    members.map(conditionOf).filter((condition) => condition === 'up' || condition === alsoUsable).length
-  const describe = (members: readonly string[]): Diagnosis['primaries'] =>
-    members.map((node) => ({ node, condition: conditionOf(node) }))
+  const describe = (members: readonly string[], alsoUsable: ReplicaCondition = 'up'): Diagnosis['primaries'] =>
+    members.map((node) => ({ node, condition: conditionOf(node) === alsoUsable ? 'up' : conditionOf(node) }))
+  const count = (members: readonly string[], alsoUsable?: ReplicaCondition): number =>
+    countUp(describe(members, alsoUsable))
+  /** During a membership change, the step needs a quorum in both ring layouts. */
+  const weakestLayout = (othersRequired: number, alsoUsable?: ReplicaCondition): Layout => {
+    const own = { required, primaries: describe(plan.primaries, alsoUsable) }
+    if (plan.others === null) return own
+    const other = { required: othersRequired, primaries: describe(plan.others.primaries, alsoUsable) }
+    return countUp(other.primaries) - other.required < countUp(own.primaries) - required ? other : own
+  }
   const takesIdempotencyKey = isAtomic || (REMEMBERED.has(method) && !('lease' in plan.options))
-  const common = { step, required, hasTimedOut, takesIdempotencyKey } as const
+  const common = { step, hasTimedOut, takesIdempotencyKey } as const
 
-  // The key that stopped a transaction need not be its first.
-  const acceptors =
-    method === 'transact' && failure.replicas.length > 1 ? failure.replicas.map(({ node }) => node) : null
   if (isAtomic || method === 'renewLease') {
-    const members = acceptors ?? plan.writeTargets
-    return { ...common, readsFor: null, primaries: describe(members), usable: count(members), lower: 'fixed' }
+    // The key that stopped a transaction need not be its first.
+    const layout =
+      method === 'transact' && failure.replicas.length > 1
+        ? { required, primaries: describe(failure.replicas.map(({ node }) => node)) }
+        : weakestLayout(isAtomic ? effectiveQuorum('quorum', plan.others?.primaries.length ?? plan.n) : 0)
+    return { ...common, ...layout, readsFor: null, usable: countUp(layout.primaries), lower: 'fixed' }
   }
 
   // A fallback knows only the writes that it holds as hints, so no read can rely on one.
@@ -115,14 +125,17 @@ function ofKey(
   // A touch reads as many replicas as it writes.
   const w = isWrite(call) ? Math.min(plan.w, writers, method === 'touch' ? readers : Infinity) : plan.w
   const isLower = (r < plan.r || w < plan.w) && r > 0 && w > 0
+  const lowerRead = r < plan.r && lowerR(r, plan.n, plan.earlierW ?? plan.settings.w)
+  const layout =
+    step === 'read'
+      ? { required, primaries: describe(plan.primaries, 'full') }
+      : weakestLayout(plan.others?.w ?? 0, reads || method === 'touch' ? 'up' : 'rebuilding')
   return {
     ...common,
+    ...layout,
     readsFor: step === 'read' && isWrite(call) ? purposeOfRead(method, plan.options as PutOptions) : null,
-    primaries: describe(step === 'read' ? plan.primaries : plan.writeTargets),
-    usable: step === 'read' ? readers : writers,
-    lower: isLower
-      ? { ...(r < plan.r && lowerR(r, plan.n, plan.earlierW ?? plan.settings.w)), ...(w < plan.w && { w }) }
-      : 'none',
+    usable: countUp(layout.primaries) + (reads ? 0 : standIns),
+    lower: isLower ? { ...lowerRead, ...(w < plan.w && { w }) } : 'none',
   }
 }
 

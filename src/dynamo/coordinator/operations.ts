@@ -10,7 +10,7 @@ import type { Lease } from '../../core/causality/lease-token.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
-import type { ReplicaCondition } from '../../core/quorum/replica-condition.ts'
+import type { MemberInCondition } from '../../core/quorum/replica-condition.ts'
 import type { ExportLine, PageHead } from '../../support/export-record.ts'
 import type { EndCause } from '../../support/protocol/snapshot-messages.ts'
 
@@ -406,7 +406,8 @@ export interface Diagnosis {
   /** Set if the step is the read before a write. */
   readonly readsFor: ReadPurpose | null
   readonly required: number
-  readonly primaries: readonly { readonly node: string; readonly condition: ReplicaCondition }[]
+  /** Those that could count towards the step are `up`. During a membership change, the layout that falls shortest. */
+  readonly primaries: readonly MemberInCondition[]
   /** How many replicas could count towards the step now, fallbacks included. */
   readonly usable: number
   readonly hasTimedOut: boolean

@@ -2,6 +2,7 @@
 // `StatusApi` for what reports on it.
 
 import type { QuorumAtRisk, Refusal, ReplacementBegun } from '../../core/removal/decision.ts'
+import type { MemberCondition } from '../../core/removal/prediction.ts'
 import type { WayOut } from '../../core/removal/way-out.ts'
 import type { Feature } from '../../core/feature-levels.ts'
 import type { MayName } from '../../core/findings.ts'
@@ -66,7 +67,11 @@ export type MembersOutcome =
   | { readonly type: 'bad-change'; readonly name: string }
   | { readonly type: 'table-full'; readonly detail: string }
   /** `hasLowerW` says whether the check used a bucket's earlier, lower `w`, on which writes may still depend. */
-  | (QuorumAtRisk & { readonly hasLowerW: boolean; readonly wayOut: WayOut })
+  | (QuorumAtRisk & {
+      readonly hasLowerW: boolean
+      readonly conditions: ReadonlyMap<string, MemberCondition>
+      readonly wayOut: WayOut
+    })
   | Exclude<Refusal, QuorumAtRisk>
   | { readonly type: 'no-room'; readonly lacksRoom: MemberPlan['lacksRoom'] }
   | NotServing

@@ -66,7 +66,7 @@ export class FirstWrites {
 
   async #configure(bucket: string, mode: NewBucketMode | null): Promise<FirstWriteOutcome> {
     const { buckets, clusterView, membership } = this.#components
-    const { stored, missing } = await this.#poll()
+    const { stored, missing, rebuilding } = await this.#poll()
     const { configured, reserved = false } = buckets.stateOf(bucket)
     if (configured || reserved) return READY
     const generation = buckets.generationOf(bucket)
@@ -84,7 +84,7 @@ export class FirstWrites {
     if (stored.has(storedNameOf(bucket, generation))) return keepMode()
     if (mode === null) {
       const isKnownEmpty = readersOverlapWrites(clusterView().ring, bucketDefaults(membership), missing)
-      return isKnownEmpty ? { type: 'no-such-bucket' } : { type: 'no-cover', members: missing }
+      return isKnownEmpty ? { type: 'no-such-bucket' } : { type: 'no-cover', members: missing, rebuilding }
     }
     if (buckets.configured.size >= CREATED_BUCKETS_MAX) return { type: 'no-such-bucket', limit: CREATED_BUCKETS_MAX }
     const outcome = await put(mode)

@@ -100,10 +100,6 @@ export class Databases {
     if (outcome.type === 'precondition-failed') throw tryAgain('the bucket was just deleted; nothing was written')
     if (outcome.type === 'contended' || outcome.type === 'unconfirmed')
       throw tryAgain(`the bucket is being created, which waits for ${outcome.members.join(', ')}; nothing was written`)
-    if (outcome.type === 'no-cover')
-      throw tryAgain(
-        `the first write to a database creates its bucket, which needs a quorum for every key; these members are unreachable or rebuilding: ${outcome.members.join(', ')}`,
-      )
     // A member that was never reached counts as feature level 0, so report it as unreachable instead of outdated.
     const members = this.#node.status.peers().flatMap(({ name, reachable }) => (reachable ? [] : name))
     const isDown = outcome.type === 'upgrade-required' && outcome.members.every((name) => members.includes(name))

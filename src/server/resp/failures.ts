@@ -5,7 +5,7 @@ import type { Failure } from '../../dynamo/coordinator/operations.ts'
 import type { BucketOutcome } from '../node/api.ts'
 import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import type { ExecuteResult, ListResult, Rejected, TransactResult } from '../service/requests.ts'
-import { shortfallOf } from '../service/shortfall.ts'
+import { causeOf, conditionsOf, diagnosisOf, faultsOf, LOCKED } from '../service/shortfall.ts'
 import { REPLY_BYTES_MAX } from './limits.ts'
 import { type Reply, ReplyError, ValueTooLarge } from './reply.ts'
 
@@ -96,13 +96,13 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
     case 'rejected':
       return errorOfRejected(outcome)
     case 'quorum-not-met': {
-      const { counted, cause } = shortfallOf(outcome)
-      const why = `no quorum: ${cause ?? `${counted} of ${outcome.required} required replicas answered`}`
+      const why = `no quorum: ${'isLocked' in outcome && outcome.isLocked ? LOCKED : causeOf(diagnosisOf(outcome))}`
       if ('outcome' in outcome && outcome.outcome === 'unknown') return new UnknownOutcome(why)
       return tryAgain(`${why}; nothing was written`)
     }
     case 'storage-full': {
-      const why = 'too few replicas have capacity for this write; reads and DEL still work'
+      const faults = faultsOf(outcome.diagnosis?.primaries ?? [])
+      const why = `too few replicas have capacity for this write${faults && `: ${faults}`}; reads and DEL still work`
       return outcome.outcome === 'unknown' ? new UnknownOutcome(why) : new OutOfSpace(`OOM ${why}`)
     }
     case 'not-serving':
@@ -115,9 +115,15 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
         `the bucket was just deleted or replaced, and now has conflict=${outcome.conflict}; nothing was written`,
       )
     case 'members-unreachable':
+    case 'no-cover': {
+      const need =
+        outcome.type === 'no-cover'
+          ? 'a quorum for every key'
+          : 'every member unless all are known to run release 0.4.0 or later'
       return tryAgain(
-        `the first write to a database creates its bucket, which needs every member unless all are known to run release 0.4.0 or later; these are unreachable: ${outcome.members.join(', ')}`,
+        `the first write to a database creates its bucket, which needs ${need}, but ${faultsOf(conditionsOf(outcome))}; nothing was written`,
       )
+    }
     case 'upgrade-required':
       return new ReplyError(
         `ERR ${outcome.feature} needs a newer version of Quorate on every member; upgrade these first: ${outcome.members.join(', ')}`,

@@ -148,7 +148,10 @@ export const TransfersJson = Type.Object({
 })
 
 export const MemberPlanJson = Type.Object({
-  replicationFactors: listOf(integer(), 'The replication factors that buckets use. All counts are summed over them.'),
+  replicationFactors: listOf(
+    integer(),
+    'The replication factors that buckets use. The counts of replicas are summed over them.',
+  ),
   homesMoved: integer('Partition replicas that move to another member.'),
   homes: count('Partition replicas in total.'),
   quorumsAtRisk: integer(

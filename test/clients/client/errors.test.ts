@@ -76,7 +76,7 @@ test('so do the refusals that need a fault, while the problem keeps the words of
   ]
   const failures = problems.map((problem) => failureOf(PROBLEMS[problem.code].status, problem))
   expect(failures.map(inClientTerms)).toEqual([
-    expect.stringMatching(/without them, pass withoutAbsent: true$/),
+    expect.stringMatching(/instead pass withoutAbsent: true$/),
     expect.stringContaining('overwrite the key with set,'),
     expect.stringContaining('that the context covers'),
   ])

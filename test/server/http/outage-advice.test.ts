@@ -1,4 +1,4 @@
-// While a member is missing, each front end names the option that its caller can use, and says what that costs.
+// While a member is missing, each front end says which, and advises only what its caller can do.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
@@ -85,4 +85,25 @@ test('a client is told of its options, and an adapter of none', async () => {
   const calls = [sessions.load('id'), sessions.destroy('id'), sessions.ids().next(), keyv.get('k'), keyv.delete('key')]
   const [messages] = await Promise.all([Promise.all(calls.map(messageOf)), ...ofClient])
   for (const message of messages) expect(message).toMatch(/node-2 is unreachable(; nothing was written)?$/m)
+})
+
+test.each([
+  ['DELETE', '/v1/buckets/b'],
+  ['POST', '/v1/buckets/b/clear'],
+] as const)('%s %s advises withoutAbsent only if that works', async (method, url) => {
+  for (const stopped of [1, 2]) {
+    const { app } = await outage({ b: {} }, stopped)
+    const { code, detail } = (await app.inject({ method, url })).json<{ code: string; detail: string }>()
+    expect(code).toBe('members-unreachable')
+    expect(detail).toMatch(/node-2 (is|are) unreachable.* Repeat the request when .*node-2 (is|are) back/)
+    const { statusCode } = await app.inject({ method, url: `${url}?withoutAbsent=true` })
+    expect([detail.includes('?withoutAbsent=true'), statusCode]).toEqual(stopped === 1 ? [true, 204] : [false, 503])
+  }
+})
+
+test('a refused removal counts each partition once, and says what is wrong with the other member', async () => {
+  const { app } = await outage({ three: {}, two: { n: 2 } }, 2)
+  const answer = await app.inject({ method: 'POST', url: '/v1/cluster/members/node-2/remove', payload: {} })
+  const detail = expect.stringMatching(/^16 partitions would lose .*, because node-1 is unreachable;/) as string
+  expect(answer.json()).toMatchObject({ code: 'quorum-at-risk', partitions: 16, detail })
 })

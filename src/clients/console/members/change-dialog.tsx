@@ -179,7 +179,7 @@ function PlanView({ plan, polled }: { plan: Plan; polled: Polled }) {
       <h3>{`${formatCount(plan.homesMoved)} of ${counted(plan.homes, 'partition replica')} will move (${formatShare(plan.homesMoved, plan.homes)})`}</h3>
       {plan.replicationFactors.length > 1 && (
         <p class="note">
-          {`The counts are summed over the replication factors that buckets use: ${listed(plan.replicationFactors.map(String))}.`}
+          {`The replicas are summed over the replication factors that buckets use: ${listed(plan.replicationFactors.map(String))}.`}
         </p>
       )}
       <Table label="Partition replicas by member" head={['Member', '>Now', '>After', '>Change', 'Share after']}>

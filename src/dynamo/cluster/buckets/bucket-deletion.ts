@@ -65,14 +65,19 @@ export async function deleteBucket(
 ): Promise<BucketDeletion> {
   const { catalog, peers, finalizer, raisedQuorums, featureLevels } = deps
   const { unreachable } = peers
-  if (unreachable.length > 0 && !withoutAbsent) return { type: 'members-unreachable', members: unreachable }
+  // `members-unreachable` tells the caller that `withoutAbsent` may help.
+  const refusalWithout = (members: readonly string[]): BucketDeletion => ({
+    type: peers.isCoverWithout(raisedQuorums.countedSettingsOf(bucket), members) ? 'members-unreachable' : 'no-cover',
+    members,
+  })
+  if (unreachable.length > 0 && !withoutAbsent) return refusalWithout(unreachable)
   const sent = catalog.entryOf(bucket)
   const absent = [...(await peers.exchangeTables(peers.others))]
   if (withoutAbsent) {
     const answering = peers.others.filter((member) => !absent.includes(member))
     absent.push(...(await raisedQuorums.learnFrom(answering)))
   }
-  if (absent.length > 0 && !withoutAbsent) return { type: 'members-unreachable', members: absent }
+  if (absent.length > 0 && !withoutAbsent) return refusalWithout(absent)
   const { needs, feature } = FEATURES[absent.length > 0 ? 'withoutAbsent' : kind]
   const older = featureLevels.membersWithout(needs)
   if (older.length > 0) return { type: 'upgrade-required', feature, members: older }

@@ -33,9 +33,13 @@ import type { RaisedQuorums } from './raised-quorums.ts'
 
 export type FinalizationRefusal =
   | { readonly type: 'holds-keys' }
-  | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
-  /** Some key has no quorum without these members, which did not answer or are rebuilding. */
-  | { readonly type: 'no-cover'; readonly members: readonly string[] }
+  | {
+      readonly type: 'members-unreachable'
+      readonly members: readonly string[]
+      readonly rebuilding?: readonly string[]
+    }
+  /** Some key has no quorum without these members, which did not answer or are `rebuilding`. */
+  | { readonly type: 'no-cover'; readonly members: readonly string[]; readonly rebuilding?: readonly string[] }
   /** These members did not answer the decision, so the entry may be committed. */
   | { readonly type: 'unconfirmed'; readonly members: readonly string[] }
   /** A concurrent change won, so the caller should retry against the new settings. */
@@ -145,7 +149,7 @@ export class BucketFinalizer {
       const members = [...silent, ...rebuilding].sort()
       return peers.isCoverWithout(raisedQuorums.countedSettingsOf(bucket), members)
         ? null
-        : { type: 'no-cover', members }
+        : { type: 'no-cover', members, ...(rebuilding.length > 0 && { rebuilding }) }
     }
     // Check locally first: if this node holds keys, the change can be refused even while other members are unreachable.
     const ownVote = voter.consider(bucket, next, promise)

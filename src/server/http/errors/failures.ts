@@ -6,7 +6,7 @@ import type { BucketOutcome, CancelOutcome, DeleteBucketOutcome, MembersOutcome 
 import { type ErrorCode, QuorateError } from '../../../errors.ts'
 import { OVERLOADED } from '../../service/admission.ts'
 import type { ChangesFailure, FirstWriteRefusal, LeaseResult, Rejected, RejectReason } from '../../service/requests.ts'
-import { shortfallOf } from '../../service/shortfall.ts'
+import { countedAnswers, whyMembersMissing } from '../../service/shortfall.ts'
 import { type Sent, whyListingFailed, whyQuorumNotMet, whyStorageFull, withFixedQuorum } from './missed-quorums.ts'
 import { whyPreconditionFailed } from './preconditions.ts'
 import { type Problem, type ProblemCode, Refusal, refusalOf } from './problems.ts'
@@ -114,7 +114,7 @@ export function problemOfFailure(failure: Failure, sent: Sent): Problem {
       return { code: 'bad-quorum', detail: failure.detail }
     case 'quorum-not-met': {
       const { operation, required, replicas, outcome } = failure
-      const { counted: acknowledged } = shortfallOf(failure)
+      const acknowledged = countedAnswers(failure)
       return {
         code: 'quorum-not-met',
         detail: whyQuorumNotMet(failure, sent),
@@ -276,7 +276,7 @@ export function problemOfListing(
       return { code: 'bad-quorum', detail: outcome.detail }
     case 'quorum-not-met': {
       const { partition, required, cursor } = outcome
-      const { counted: acknowledged } = shortfallOf(outcome)
+      const acknowledged = countedAnswers(outcome)
       return {
         code: 'quorum-not-met',
         detail: whyListingFailed(outcome, sent, maySalvage),
@@ -323,15 +323,18 @@ export function problemOfChanges(failure: ChangesFailure, bucket: string): Probl
   }
 }
 
-/** Why a change of a bucket has failed, by outcome. The names of the members concerned are appended to each text. */
+/** Why a change of a bucket has not finished, by outcome. The names of the members concerned are appended to each text. */
 const AWAITED = {
-  'members-unreachable': 'these members must acknowledge first',
-  'no-cover':
-    'this change needs a quorum for every key of the bucket, and some keys have none. Bring back or remove the members that are unreachable or rebuilding',
   contended:
     'another change of this bucket has not finished. Try again, and if that fails, bring back or remove every unreachable member. These members take part in the change',
   unconfirmed: 'the bucket may have been created, so repeat the request. These members have not confirmed it',
 } as const
+
+const NEEDS_COVER = 'this change needs a quorum for every key of the bucket'
+
+function membersUnreachable(detail: string, members: readonly string[]): Problem {
+  return { code: 'members-unreachable', detail, fields: { members }, headers: RETRY }
+}
 
 export function problemOfBucket(
   outcome: Exclude<BucketOutcome, { readonly type: 'ok' | 'precondition-failed' }>,
@@ -351,15 +354,12 @@ export function problemOfBucket(
     case 'contradictory':
       return { code: 'bad-body', detail: outcome.detail }
     case 'members-unreachable':
+      return membersUnreachable(whyMembersMissing('the request needs more members', outcome), outcome.members)
     case 'no-cover':
+      return membersUnreachable(whyMembersMissing(NEEDS_COVER, outcome), outcome.members)
     case 'contended':
     case 'unconfirmed':
-      return {
-        code: 'members-unreachable',
-        detail: `${AWAITED[outcome.type]}: ${outcome.members.join(', ')}`,
-        fields: { members: outcome.members },
-        headers: RETRY,
-      }
+      return membersUnreachable(`${AWAITED[outcome.type]}: ${outcome.members.join(', ')}`, outcome.members)
     case 'upgrade-required':
       return upgradeRequired(outcome)
     case 'not-serving':
@@ -375,7 +375,7 @@ export function problemOfBucketDeletion(
     case 'members-unreachable':
       return {
         code: 'members-unreachable',
-        detail: `${what} a bucket needs every member, and these did not answer: ${outcome.members.join(', ')}; nothing was deleted. If every key has a quorum without them, add ?withoutAbsent=true (--without-absent on the command line)`,
+        detail: `${whyMembersMissing(`${what} a bucket needs every member`, outcome, '; nothing was deleted')}. If every key still has a quorum, you can instead add ?withoutAbsent=true (--without-absent on the command line)`,
         fields: { members: outcome.members, outcome: 'not-applied' },
         headers: RETRY,
       }
@@ -447,7 +447,11 @@ export function problemOfCancel(outcome: Exclude<CancelOutcome, { readonly type:
         const detail = `the replacement may have been cancelled, but these members have not confirmed it: ${members.join(', ')}; GET /v1/cluster shows whether it is still pending`
         return { code: outcome.type, detail, fields }
       }
-      const detail = `cancelling a replacement needs all other members, and these did not answer: ${members.join(', ')}; nothing was cancelled`
+      const detail = whyMembersMissing(
+        'cancelling a replacement needs all other members',
+        outcome,
+        '; nothing was cancelled',
+      )
       return { code: outcome.type, detail, fields, headers: RETRY }
     }
     case 'upgrade-required':

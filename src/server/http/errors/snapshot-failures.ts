@@ -1,31 +1,33 @@
 // The problems of snapshots: why none was taken, and why one cannot be read.
 
+import type { ReplicaCondition } from '../../../core/quorum/replica-condition.ts'
 import type { SnapshotFailure } from '../../../dynamo/coordinator/operations.ts'
 import type { EndCause } from '../../../support/protocol/snapshot-messages.ts'
 import type { NoSnapshot } from '../../node/api.ts'
+import { faultsOf, whyMembersMissing } from '../../service/shortfall.ts'
 import type { TakeResult } from '../../service/snapshots.ts'
 import type { Problem } from './problems.ts'
 import { quoted } from './wording.ts'
 
 const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
 
-/** Why no snapshot was taken, by obstacle. For the obstacles in `NAMES_MEMBERS`, the members' names are appended. */
+/** Why no snapshot was taken, by obstacle. */
 const OBSTACLES: Readonly<Record<NoSnapshot['obstacle'], string>> = {
   'upgrade-required': 'snapshots need a newer version of Quorate on every member; upgrade these first',
   'membership-change': 'a membership change is in progress; try again when it has finished',
   'bucket-change': 'one of the buckets is being created, changed, cleared or deleted; try again',
-  'members-unreachable': 'a snapshot needs a majority of the replicas of every key, and these members are unreachable',
-  rebuilding: 'a snapshot needs a majority of complete replicas of every key, and these members are still rebuilding',
-  'too-slow': 'a snapshot needs a majority of the replicas of every key, and these members did not answer in time',
+  'members-unreachable': 'a snapshot needs a majority of the replicas of every key',
+  rebuilding: 'a snapshot needs a majority of complete replicas of every key',
+  'too-slow': 'a snapshot needs a majority of the replicas of every key',
   'too-many': 'too many snapshots are in use; delete those that you have read, and try again',
   'too-frequent': 'snapshots are being requested too often, and each holds up writes for a moment; try again',
 }
-const NAMES_MEMBERS: ReadonlySet<NoSnapshot['obstacle']> = new Set([
-  'upgrade-required',
-  'members-unreachable',
-  'rebuilding',
-  'too-slow',
-])
+/** The condition of the members that an obstacle names. */
+const CONDITIONS: Readonly<Partial<Record<NoSnapshot['obstacle'], ReplicaCondition>>> = {
+  'members-unreachable': 'unreachable',
+  rebuilding: 'rebuilding',
+  'too-slow': 'silent',
+}
 
 const END_CAUSES: Readonly<Record<EndCause, (member: string) => string>> = {
   unknown: (member) => `it ended some time ago, or ${member} has restarted`,
@@ -38,8 +40,13 @@ const END_CAUSES: Readonly<Record<EndCause, (member: string) => string>> = {
 }
 
 export function problemOfNoSnapshot({ obstacle, members }: NoSnapshot): Problem {
-  const names = NAMES_MEMBERS.has(obstacle) ? `: ${members.join(', ')}` : ''
-  return { code: 'no-snapshot', detail: OBSTACLES[obstacle] + names, fields: { obstacle, members }, headers: RETRY }
+  const condition = CONDITIONS[obstacle] ?? 'up'
+  const faults = faultsOf(
+    members.map((node) => ({ node, condition })),
+    true,
+  )
+  const cause = obstacle === 'upgrade-required' ? `: ${members.join(', ')}` : faults && `, but ${faults}`
+  return { code: 'no-snapshot', detail: OBSTACLES[obstacle] + cause, fields: { obstacle, members }, headers: RETRY }
 }
 
 export function problemOfOtherMode(refusal: Extract<TakeResult, { readonly type: 'wrong-bucket-mode' }>): Problem {
@@ -61,7 +68,7 @@ export function problemOfSnapshot(failure: SnapshotFailure): Problem {
     case 'holders-unreachable':
       return {
         code: 'members-unreachable',
-        detail: `a snapshot is read from all members that hold it, and these did not answer: ${failure.members.join(', ')}; retry, or take a new snapshot, which needs only a majority`,
+        detail: `${whyMembersMissing('a snapshot is read from all members that hold it', failure)}, or take a new snapshot, which needs only a majority`,
         fields: { members: failure.members },
         headers: RETRY,
       }

@@ -2,23 +2,36 @@
 
 import { named, subject } from '../../../core/name-list.ts'
 import type { ReplacementBegun } from '../../../core/removal/decision.ts'
+import type { MemberCondition } from '../../../core/removal/prediction.ts'
 import type { OnlyCopies, WayOut } from '../../../core/removal/way-out.ts'
 import type { MembersOutcome } from '../../node/api.ts'
+import { conditionsOf, faultsOf } from '../../service/shortfall.ts'
 import { quoted } from './wording.ts'
 
 export function riskInWords(outcome: Extract<MembersOutcome, { readonly type: 'quorum-at-risk' }>): string {
-  const { partitions, stays, away, pending, returned, hasLowerW, wayOut } = outcome
+  const { partitions, stays, away, pending, returned, hasLowerW, conditions, wayOut } = outcome
   if (returned.length > 0)
     return `this change would carry out the pending removal of ${returned.join(', ')}, which is up; the replacement becomes a handover once all members run 0.5.0 or later, so finish the upgrade, or send the request to another member`
-  const others = `, because they also lack ${away.join(', ')} (unreachable, rebuilding, resyncing or being removed)`
   const lowerW = "; a bucket's earlier, lower w counts until all members have been up and have synced"
-  let risk = `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes`
-  if (away.length > 0) risk += others
+  const losers = partitions === 1 ? '1 partition would lose its' : `${partitions} partitions would lose their`
+  let risk = `${losers} quorum of primary replicas and could lose acknowledged writes`
+  if (away.length > 0) risk += `, because ${whyAway(away, conditions)}`
   if (hasLowerW) risk += lowerW
   const why = stays === null ? risk : `too few members would be left without ${stays}`
   if (pending.length === 0) return `${why}; ${wayOutInWords(wayOut, 'send "force": true (--force)')}`
   const advice = wayOutInWords(wayOut, `run "quorate cluster remove ${pending.join(' ')} --force"`)
   return `this change would also carry out the pending removal of ${pending.join(', ')}, and ${why}; first cancel the replacement ("quorate cluster cancel ${pending[0]}"), or ${advice}`
+}
+
+/** A member that is complete counts as away only if it is being removed. */
+function whyAway(away: readonly string[], conditions: ReadonlyMap<string, MemberCondition>): string {
+  const having = (...wanted: MemberCondition[]): string[] =>
+    away.filter((name) => wanted.includes(conditions.get(name) ?? 'away'))
+  const rebuilding = having('rebuilding', 'resyncing')
+  const faults = faultsOf(conditionsOf({ members: [...having('away'), ...rebuilding], rebuilding }))
+  const removed = having('removed', 'complete')
+  const removals = removed.length > 0 ? `${subject(removed, 'is', 'are')} being removed` : ''
+  return [faults, removals].filter(Boolean).join(', and ')
 }
 
 function wayOutInWords(wayOut: WayOut, howToForce: string): string {

@@ -89,7 +89,12 @@ export async function guardedChange(
     if (isOutdated) return null
     if (refusal?.type !== 'quorum-at-risk') return refusal
     const { replicationFactors: factors, configured } = components.buckets
-    return { ...refusal, hasLowerW, wayOut: wayOutOf({ table, up, factors, configured }, requested, pending) }
+    return {
+      ...refusal,
+      hasLowerW,
+      conditions: facts.conditions,
+      wayOut: wayOutOf({ table, up, factors, configured }, requested, pending),
+    }
   }
   await propose(decision)
   if (requested.some((removal) => isMissingFrom(membership.table, removal))) {

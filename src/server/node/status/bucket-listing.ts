@@ -46,6 +46,8 @@ export interface HeldBuckets {
   readonly answered: readonly string[]
   /** The members that have not answered, or are bootstrapping. */
   readonly missing: readonly string[]
+  /** Those of `missing` that are bootstrapping. */
+  readonly rebuilding: readonly string[]
 }
 
 export async function pollHeldBuckets(deps: BucketListingDeps, budgetMs: number): Promise<HeldBuckets> {
@@ -62,6 +64,7 @@ export async function pollHeldBuckets(deps: BucketListingDeps, budgetMs: number)
     stored: new Set(replies.flatMap((reply) => reply?.names ?? [])),
     answered: members.filter((member, i) => member !== self && replies[i] !== null),
     missing: members.filter((_, i) => replies[i]?.bootstrapping !== false),
+    rebuilding: members.filter((_, i) => replies[i]?.bootstrapping === true),
   }
 }
 
@@ -70,10 +73,10 @@ export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number, 
   const { self, ring } = clusterView()
   const older = featureLevels.membersWithout('buckets').filter((member) => member === self || links.reachable(member))
   if (older.length > 0) return { type: 'upgrade-required', feature: 'listing all buckets', members: older }
-  const { stored, missing } = await pollHeldBuckets(deps, budgetMs)
+  const { stored, missing, rebuilding } = await pollHeldBuckets(deps, budgetMs)
   const defaults = bucketDefaults(membership)
   if (!salvage && !readersOverlapWrites(ring, defaults, missing))
-    return { type: 'members-unreachable', members: missing }
+    return { type: 'members-unreachable', members: missing, ...(rebuilding.length > 0 && { rebuilding }) }
   const partial = !readersOverlapWrites(ring, { ...defaults, w: 'all' }, missing)
 
   const held = new Set([...stored].filter((name) => isUnconfigured(buckets, name)).map(bucketNameOf))

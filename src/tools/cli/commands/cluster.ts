@@ -369,7 +369,10 @@ async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
   await printTable(io, ['name', 'replicas now', 'after'], rows)
   const factors = plan.get('replicationFactors')
   if (Array.isArray(factors) && factors.length > 1)
-    printStatus(io, `each n places the partitions separately, so these are sums over n = ${factors.join(', ')}`)
+    printStatus(
+      io,
+      `each n places the partitions separately, so the replicas are summed over n = ${factors.join(', ')}`,
+    )
   const [moved = 0, primaries = 0, risk = 0] = ['homesMoved', 'homes', 'quorumsAtRisk'].map(
     (name) => numberAt(plan, name) ?? 0,
   )

@@ -163,6 +163,17 @@ function expectCause(detail: string, faults: ReadonlyMap<Host, Fault>, healthy: 
   for (const { name } of healthy) expect(detail).not.toContain(name)
 }
 
+/** Checks that the count is below the quorum, and that the replicas which it leaves out are those that are named. */
+function expectCount(detail: string): void {
+  const counts = /needs (\d) of (\d) primary replicas, and (\d) \w+ available(?:, with only (\d))?[^:]*([^.;]*)/.exec(
+    detail,
+  )
+  if (counts === null) return expect(detail).toMatch(/have capacity|did not get them/)
+  const [, required, total, available, fallbacks = 0, faults = ''] = counts
+  expect(Number(available) + Number(fallbacks), detail).toBeLessThan(Number(required))
+  expect(faults.match(/node-\d/g), detail).toHaveLength(Number(total) - Number(available))
+}
+
 /** Changes the request as the error says, and returns the quorums that a node then reads from it. */
 function afterAdvice(request: Request, wording: Wording): object {
   const { headers, query, fields } = request
@@ -214,17 +225,19 @@ describe.each(MODES)('%s', (_name, bucket, operations) => {
       const healthy = s.cluster.hosts.filter((host) => !faults.has(host))
       const waiting: Operation[] = []
       for (const operation of Object.values(operations)) {
-        // A listing that needs a dead replica fails before it hears that another is rebuilding. The next one says so.
-        const isUninformed = operation === PLAIN['list from all'] && kinds.includes('rebuilding')
+        // A read that needs a dead replica may fail before it hears that another is rebuilding. It then advises R=2.
+        const isUninformed = operation.options?.['r'] === 'all' && kinds.includes('rebuilding')
         const wording = await ask(s, through, operation, isUninformed ? { r: 2 } : {})
         if (wording === null) continue
         const detail = wording({})
         expectCause(detail, faults, healthy)
+        expectCount(detail)
         if (detail.includes('That read needs')) expect(detail).toMatch(operation.readsTo!)
         const quorums = advisedQuorums(operation, wording)
         if (quorums !== null) expect(await ask(s, through, operation, quorums), detail).toBeNull()
         else {
           expect(detail).toMatch(/(cannot succeed until .* back|more memory or disk)$/)
+          if (kinds.includes('rebuilding')) expect(detail).toContain(`until ${s.r1.name} is back`)
           // A GET may still find the hint of a write from the outage.
           if (operation.method !== 'get')
             expect(await ask(s, through, operation, { r: 1, w: 1 }), detail).not.toBeNull()
