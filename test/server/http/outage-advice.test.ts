@@ -43,6 +43,13 @@ test('the advice names the quorum where the request has it', async () => {
   expect((await batch({ r: 2 })).status).toBe(200)
 })
 
+test('a delete by prefix is told to leave out a quorum that it has raised', async () => {
+  const { app } = await outage({ b: {} })
+  const remove = (more: string) => app.inject({ method: 'DELETE', url: `/v1/kv/b?prefix=k${more}` })
+  for (const raised of ['&r=all', '&w=all']) expect((await remove(raised)).body).toContain('is back. Leave them out')
+  expect((await remove('')).statusCode).toBe(200)
+})
+
 test.each([
   [{}, 1],
   [{}, 2],
@@ -60,7 +67,7 @@ test('an unknown outcome names the idempotency key if the write takes one', asyn
   const { node } = await outage({ plain: { sloppy: false }, atomic: { conflict: 'atomic' } }, 2)
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('2') }
   const detailOf = async (method: 'put' | 'delete', bucket: string, sent = {}): Promise<string> => {
-    const failure = await node.coordinator[method]({ bucket, key: 'k', timeoutMs: 500, r: 1, content } as never)
+    const failure = await node.coordinator[method]({ bucket, key: 'k', timeoutMs: 500, r: 1, content })
     return problemOfFailure({ ...failure, outcome: 'unknown' } as never, sent).detail
   }
   expect(await detailOf('put', 'plain')).toContain('twice unless both attempts have the same Idempotency-Key. ')

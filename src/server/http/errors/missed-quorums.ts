@@ -19,6 +19,8 @@ export interface Sent {
   readonly query?: Readonly<Record<string, unknown>>
   /** Set for an operation of a batch, whose fields override the batch's headers and query. */
   readonly isOperation?: true
+  /** Whether it has an R or W on a route where these can only raise the quorums. */
+  readonly raisesQuorums?: boolean
 }
 
 const SALVAGE = 'With ?salvage=true it lists what the reachable replicas hold, but may omit keys or show deleted ones'
@@ -71,6 +73,8 @@ function wayOut({ step, readsFor, required, primaries, usable, lower, hasTimedOu
   if (usable >= required || !isAnyMissing) return 'Enough replicas are up, so repeat the request'
   // With one replica back, the next answer can offer a lower quorum.
   const missing = lower === 'fixed' ? required - usable : 1
+  if (sent.raisesQuorums)
+    return `${patience}With its own r or w, the request cannot succeed until ${areBack(primaries, missing)}. Leave them out to use the lowest quorums that are safe`
   const why = lower === 'fixed' ? 'Its quorum cannot be lowered' : 'No lower quorum would help'
   return `${patience}${why}, so the request cannot succeed until ${areBack(primaries, missing)}`
 }

@@ -6,7 +6,7 @@ import { count, flag, optional, orNull, type Shape, text } from '../../../suppor
 import { CURSOR_CHARS_MAX, LIST_LIMIT_MAX } from '../../service/limits.ts'
 import { deletePrefixPage, type PrefixDeletionDeps, type PrefixFailure } from '../../service/prefix-deletion.ts'
 import { jsonDoc } from '../openapi/docs.ts'
-import { withFixedQuorum } from '../errors/missed-quorums.ts'
+import { type Sent, withFixedQuorum } from '../errors/missed-quorums.ts'
 import { problemOfFailure, problemOfListing, refusalOfRejected } from '../errors/failures.ts'
 import { callerOf } from '../connections/incoming-request.ts'
 import { refusalOfUnknownParameter } from '../guards/narrowing.ts'
@@ -87,6 +87,8 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
     ],
     handler: async ({ principal, raw, headers, params: { bucket }, query }) => {
       const { prefix, limit, cursor = '' } = query
+      const r = readLevel(OPTIONS.r, headers, query)
+      const w = readLevel(OPTIONS.w, headers, query)
       const result = await deletePrefixPage(deps, {
         principal,
         caller: callerOf(raw),
@@ -95,8 +97,8 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
         limit,
         cursor,
         isDryRun: readFlag('dryRun', query.dryRun, 'bad-query'),
-        r: readLevel(OPTIONS.r, headers, query),
-        w: readLevel(OPTIONS.w, headers, query),
+        r,
+        w,
         timeoutMs: readOption(OPTIONS.timeout, headers, query),
         deadlineMs: readOption(OPTIONS.deadline, headers),
         expectConflict: readOption(OPTIONS.expectConflict, headers),
@@ -104,7 +106,7 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
       })
       if (result.type === 'deleted')
         return { deleted: result.deleted, cursor: result.cursor, ...(result.hintsPending && { hintsPending: true }) }
-      const problem = problemOf(result, bucket)
+      const problem = problemOf(result, bucket, { raisesQuorums: (r ?? w) !== undefined })
       const key = result.type === 'not-deleted' ? result.key : undefined
       const fields = { ...problem.fields, key, deleted: 0, ...(result.type !== 'bad-cursor' && { cursor }) }
       throw new Refusal(problem.code, problem.detail, { fields, headers: problem.headers ?? {} })
@@ -126,7 +128,7 @@ const checkSelection: preValidationHookHandler = ({ query, headers }, _reply, do
   done(new Refusal('bad-header', detail, { fields: { header } }))
 }
 
-function problemOf(failure: PrefixFailure, bucket: string): Problem {
+function problemOf(failure: PrefixFailure, bucket: string, sent: Sent): Problem {
   switch (failure.type) {
     case 'rejected':
       return refusalOfRejected(failure)
@@ -146,11 +148,11 @@ function problemOf(failure: PrefixFailure, bucket: string): Problem {
     case 'not-deleted': {
       const { cause } = failure
       if (cause.type === 'rejected') return refusalOfRejected(cause)
-      if (cause.type !== 'not-strict') return problemOfFailure(withFixedQuorum(cause), {})
+      if (cause.type !== 'not-strict') return problemOfFailure(withFixedQuorum(cause), sent)
       const detail = 'too few up-to-date replicas have confirmed the delete of a key; repeat the request'
       return { code: 'quorum-not-met', detail, fields: { operation: 'write', outcome: 'unknown' } }
     }
     default:
-      return problemOfListing(failure, bucket)
+      return problemOfListing(failure, bucket, sent)
   }
 }
