@@ -1,4 +1,4 @@
-// Runs the client configurations of the Redis guide as programs that write without pause, for the tests and for `run.ts`.
+// Runs the client configurations of the Redis guide as programs that write without pause, for tests and benchmarks.
 
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'

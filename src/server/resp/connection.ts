@@ -316,7 +316,7 @@ export class Connection implements Caller, QueuedReader {
     const slot = this.#begin(command, 1, plain.bytes, plain.content ? 0 : this.#shared.node.largestValueBytes)
     if (slot === null) return
     const refusal = overBudget(plain.content?.bytes, target, this.#shared)
-    if (refusal !== null) this.#execute(evictionOf(plain.key, refusal, this.#shared), slot)
+    if (refusal !== null) this.#execute(jobOf(evictionOf(plain.key, refusal), this.#shared), slot)
     else if (!this.#queues.gather(target, plain, slot)) this.#execute(jobOf(planOf(plain), this.#shared), slot)
   }
 

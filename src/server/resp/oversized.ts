@@ -4,20 +4,24 @@
 import { checkBudget } from '../service/checks.ts'
 import { MAX_BYTES_MIN } from '../service/limits.ts'
 import { wordOf } from './commands/arguments.ts'
-import type { KeyCommand, Shared } from './commands/command.ts'
+import type { CommandPlan, KeyCommand, Shared } from './commands/command.ts'
 import { DELETE } from './commands/plans.ts'
 import { hasArity } from './commands/server.ts'
-import { type Job, jobOf } from './execution.ts'
 import { errorOfRejected } from './failures.ts'
 import type { Target } from './key-operation.ts'
-import type { Words } from './parser.ts'
-import { asReply, ReplyError } from './reply.ts'
+import { OUTLINE_WORDS, type Words } from './parser.ts'
+import { asReply, ReplyError, ValueTooLarge } from './reply.ts'
 
 /** The position of the value among each command's words. */
 const VALUE_AT: ReadonlyMap<string, number> = new Map(Object.entries({ set: 2, setex: 3, psetex: 3 }))
 
-/** Evicts the key and answers with `refusal`. Null unless `words` are a valid, unconditional SET in a cache. */
-export function evictionInstead(words: Words, refusal: ReplyError, target: Target, shared: Shared): Job | null {
+/**
+ * Evicts the key and answers with `refusal`. Null unless that is about the size of a valid, unconditional SET in a
+ * cache. `words` may be the parser's outline of the command.
+ */
+export function evictionInstead(words: Words, refusal: unknown, target: Target, shared: Shared): CommandPlan | null {
+  // A full outline may have lost a condition.
+  if (!(refusal instanceof ValueTooLarge) || words.length >= OUTLINE_WORDS) return null
   const name = wordOf(words[0])
   const valueAt = VALUE_AT.get(name)
   const command = shared.commands.get(name) as KeyCommand | undefined
@@ -25,16 +29,16 @@ export function evictionInstead(words: Words, refusal: ReplyError, target: Targe
   try {
     const [operation] = command.plan(words.with(valueAt, Buffer.alloc(0)) as unknown as Words, shared).operations
     const isUnconditional = operation?.steps.every(({ condition }) => condition === 'always')
-    return operation && isUnconditional ? evictionOf(operation.key, refusal, shared) : null
+    return operation && isUnconditional ? evictionOf(operation.key, refusal) : null
   } catch (error) {
     asReply(error)
     return null
   }
 }
 
-export function evictionOf(key: string, refusal: ReplyError, shared: Shared): Job {
+export function evictionOf(key: string, refusal: ReplyError): CommandPlan {
   const reply = new ReplyError(`${refusal.message}; the key's old value, if any, was evicted`)
-  return jobOf({ operations: [{ key, steps: [DELETE] }], reply: () => reply }, shared)
+  return { operations: [{ key, steps: [DELETE] }], reply: () => reply }
 }
 
 /**

@@ -22,6 +22,9 @@ const LOG_INTERVAL_MS = 60_000
  */
 const ORDINARY_CODE = /^(?:WRONGTYPE|NOSCRIPT|NOAUTH|WRONGPASS|NOPERM)/
 
+/** What clients ask when they connect, to find out whether the server has it. They expect the error. */
+const PROBES: ReadonlySet<string> = new Set(['client|maint_notifications', 'command|docs'])
+
 /** Patterns that classify the errors of releases up to 0.7.0, which send only the text. */
 const OLDER = {
   ordinary: /^ERR (?:no such key|(?:hash )?value is not an? |increment|resulting score)/,
@@ -45,7 +48,8 @@ export class Refusals {
   note(name: string, reply: Reply): void {
     const replies: readonly Reply[] = name === 'exec' && isArray(reply) ? reply : [reply]
     const error = replies.map((one) => classified(name, one)).find(isRefusal)
-    if (error === undefined) return
+    if (error === undefined || (name !== 'exec' && error instanceof UnsupportedPart && PROBES.has(error.command)))
+      return
     const message = error.message.slice(0, 4 * REASON_CHARS_MAX)
     const command = this.#bounded(error instanceof UnsupportedPart ? error.command : name)
     const count = (this.#counts.get(command)?.count ?? 0) + 1

@@ -16,7 +16,7 @@ import { NO_AUTH } from './failures.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from './limits.ts'
 import { LockWaits } from './lock-waits.ts'
 import { evictionInstead, overBudget, valueIn } from './oversized.ts'
-import { OUTLINE_WORDS, type Parsed, type Words } from './parser.ts'
+import type { Parsed, Words } from './parser.ts'
 import { asReply, OK, type Reply, ReplyError, ValueTooLarge } from './reply.ts'
 import { Transaction } from './transaction.ts'
 import { Watch } from './watch.ts'
@@ -79,13 +79,15 @@ export class Session {
     this.command = name
     if (parsed.type === 'too-large') {
       const { outline, detail } = parsed
-      const refusal = new ReplyError(`ERR ${detail}`)
-      return (outline.length < OUTLINE_WORDS && this.#evict(outline, refusal)) || this.#refuseSupport(refusal)
+      const refusal = new ValueTooLarge(`ERR ${detail}`)
+      return this.#evict(outline, refusal) ?? this.#refuseSupport(outline, refusal)
     }
     const { words, bytes } = parsed
     const command = this.#shared.commands.get(name)
     if (command === undefined)
-      return UNSUPPORTED.has(name) ? this.#refuseSupport(unknownCommand(words)) : this.#refuse(unknownCommand(words))
+      return UNSUPPORTED.has(name)
+        ? this.#refuseSupport(words, unknownCommand(words))
+        : this.#refuse(unknownCommand(words))
     this.#shared.counters.countCommand(name)
     if (!hasArity(words, command.arity)) return this.#refuse(wrongArity(name), name)
     if (!('isOpen' in command) && !this.isAuthenticated) {
@@ -97,7 +99,7 @@ export class Session {
     }
     const needs = command.kind === 'script' ? featureOfScript(words) : command.kind === 'key' && command
     const tooNew = needs && whyTooNew(needs, name, this.#shared.node.knownMembersWithout)
-    if (tooNew) return this.#refuseSupport(new ReplyError(tooNew))
+    if (tooNew) return this.#refuseSupport(words, new ReplyError(tooNew))
     const wordCount = heapWordsOf(command, words, bytes)
     try {
       if (command.kind === 'control') return this.#control(name, words, wordCount)
@@ -120,20 +122,20 @@ export class Session {
       if (refusal !== null) throw refusal
       return { job: this.#lockWaits.around(plan, jobOf(plan, this.#shared)), bytes, wordCount }
     } catch (error) {
-      return (error instanceof ValueTooLarge && this.#evict(words, error)) || { reply: asReply(error) }
+      return this.#evict(words, error) ?? { reply: asReply(error) }
     }
   }
 
-  #evict(words: Words, refusal: ReplyError): Action | null {
-    const job = this.#transaction ? null : evictionInstead(words, refusal, this.client.target, this.#shared)
-    return job && { job, bytes: 0, wordCount: 0 }
+  #evict(words: Words, refusal: unknown): Action | null {
+    const plan = this.#transaction ? null : evictionInstead(words, refusal, this.client.target, this.#shared)
+    return plan && { job: jobOf(plan, this.#shared), bytes: 0, wordCount: 0 }
   }
 
   /** Refuses a command that Redis would accept. In a transaction, the error is deferred to EXEC. */
-  #refuseSupport(reply: ReplyError): Action {
+  #refuseSupport(words: Words, reply: ReplyError): Action {
     if (this.#transaction === null) return { reply }
     if (this.isAuthenticated) this.#shared.refusals.note(this.command, reply)
-    return { reply: this.#transaction.refuse(reply) }
+    return { reply: this.#transaction.addRefused(words, reply) }
   }
 
   /** A command that is refused before it could be queued aborts the transaction. */

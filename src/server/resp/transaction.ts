@@ -3,7 +3,8 @@
 // service.
 //
 // Clients send the whole transaction without waiting, and some hang unless each command is queued and EXEC answers with
-// an array. So a refusal appears only in that array, as the reply to every command.
+// an array. So a refusal appears only in that array: in a batch as the reply to the refused command, and otherwise as
+// the reply to every command.
 
 import { STAT } from '../../core/atomic/steps.ts'
 import { answer } from '../../core/receiver.ts'
@@ -20,7 +21,7 @@ import type {
   Shared,
 } from './commands/command.ts'
 import { jointWorkOf } from './commands/joint.ts'
-import { heapWordsOf, keysOf, programPlan, REPORTS } from './commands/plans.ts'
+import { heapWordsOf, keysOf, programPlan, REPORTS, writing } from './commands/plans.ts'
 import { declaredKeyOf, declaredKeysOf, runScript } from './commands/scripts.ts'
 import { needsAtomic } from './databases.ts'
 import {
@@ -36,8 +37,9 @@ import {
 import { TOO_MANY_KEYS } from './failures.ts'
 import { joinSteps } from './joined-steps.ts'
 import { isRead, type KeyOperation, type Result } from './key-operation.ts'
-import { COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
+import { ARGUMENT_OVERHEAD_BYTES, COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
 import { usesOnlyDeclaredKeys } from './lua/declared-keys.ts'
+import { evictionInstead, overBudget, valueIn } from './oversized.ts'
 import type { Words } from './parser.ts'
 import { PartialReply, type PendingReply } from './partial-reply.ts'
 import { asReply, attempt, NULL_ARRAY, OrdinaryError, type Reply, ReplyError } from './reply.ts'
@@ -60,6 +62,16 @@ const REFUSALS_MAX = 10 * TRANSACTION_COMMANDS_MAX
 
 type Queueable = Exclude<Command, ControlCommand>
 
+interface Queued {
+  readonly command: Queueable
+  readonly words: Words
+  /** Set if the command is too large or not supported. Only a batch runs without it. */
+  readonly refusal?: ReplyError
+}
+
+/** Stands in for an unsupported command, whose first argument counts as its key. It never runs. */
+const UNSUPPORTED_COMMAND = writing(-1, () => planWith(null))
+
 /** How EXEC runs the commands. */
 type Path =
   | { readonly type: 'one-key' }
@@ -77,7 +89,7 @@ export class Transaction {
   heldWords = 0
   readonly #client: ClientState
   readonly #shared: Shared
-  #queued: { readonly command: Queueable; readonly words: Words }[] = []
+  #queued: Queued[] = []
   #count = 0
   #bytes = 0
   #isAborted = false
@@ -95,30 +107,19 @@ export class Transaction {
   /** Aborts the transaction after a command that Redis would not queue either. */
   abort(): void {
     this.#isAborted = true
-    this.refuse(ABORTED)
-  }
-
-  /** Answers QUEUED for a command that cannot run, and makes EXEC refuse all commands. */
-  refuse(refusal: ReplyError): Reply {
-    this.#refusal ??= refusal
-    this.#queued = []
-    this.#bytes = 0
-    this.heldWords = 0
-    this.#count++
-    return QUEUED
+    this.#refuse(ABORTED)
   }
 
   add(command: Queueable, words: Words, bytes: number): Reply {
-    if (this.#refusal !== null) return this.refuse(this.#refusal)
-    const isTooLarge = this.#count >= TRANSACTION_COMMANDS_MAX || this.#bytes + bytes > COMMAND_BYTES_MAX
-    if (isTooLarge) return this.refuse(TOO_LARGE)
-    if (command.kind === 'local' && command.changesTarget)
-      return this.refuse(new ReplyError('ERR Command not allowed inside a transaction'))
-    this.#queued.push({ command, words })
-    this.#count++
-    this.#bytes += bytes
-    this.heldWords += heapWordsOf(command, words, bytes)
-    return QUEUED
+    return this.#add({ command, words }, bytes)
+  }
+
+  /** Queues a command that cannot run. `words` may be the parser's outline of it. */
+  addRefused(words: Words, refusal: ReplyError): Reply {
+    const command = this.#shared.commands.get(wordOf(words[0])) ?? UNSUPPORTED_COMMAND
+    if (command.kind === 'control') return this.#refuse(refusal)
+    const bytes = words.reduce((sum, word) => sum + word.length + ARGUMENT_OVERHEAD_BYTES, 0)
+    return this.#add({ command, words, refusal }, bytes)
   }
 
   exec(watch: Watch | null): Job | { readonly reply: Reply } {
@@ -140,17 +141,50 @@ export class Transaction {
     }
   }
 
-  #pathOf(watch: Watch | null): Path {
+  #add(queued: Queued, bytes: number): Reply {
+    const { command, words } = queued
+    if (this.#refusal !== null) return this.#refuse(this.#refusal)
+    const isTooLarge = this.#count >= TRANSACTION_COMMANDS_MAX || this.#bytes + bytes > COMMAND_BYTES_MAX
+    if (isTooLarge) return this.#refuse(TOO_LARGE)
+    if (command.kind === 'local' && command.changesTarget)
+      return this.#refuse(new ReplyError('ERR Command not allowed inside a transaction'))
+    this.#queued.push(queued)
+    this.#count++
+    this.#bytes += bytes
+    this.heldWords += heapWordsOf(command, words, bytes)
+    return QUEUED
+  }
+
+  /** Answers QUEUED, and makes EXEC refuse all commands. */
+  #refuse(refusal: ReplyError): Reply {
+    this.#refusal ??= refusal
+    this.#queued = []
+    this.#bytes = 0
+    this.heldWords = 0
+    this.#count++
+    return QUEUED
+  }
+
+  #allowsPlainBatch(watch: Watch | null): boolean {
     const { databases, isMultiLoose } = this.#shared
+    return watch === null && (isMultiLoose || databases.isCache(this.#client.target.bucket))
+  }
+
+  #pathOf(watch: Watch | null): Path {
     const { bucket } = this.#client.target
     const obstacle = this.#obstacleOf(watch)
+    const refusal = this.#queued.find((queued) => queued.refusal)?.refusal
+    if (refusal !== undefined) {
+      // A lone command has no others to be atomic with.
+      const isBatch = this.#allowsPlainBatch(watch) && (obstacle !== null || this.#count === 1)
+      return isBatch ? { type: 'plain-batch' } : { type: 'refused', refusal }
+    }
     if (obstacle === null) {
       // A script that declares one key may still use others.
       const needsCopies = hasTransactions(bucket, this.#shared) && (!this.#areKeysKnown() || this.#mayUseLostKey())
       return needsCopies ? { type: 'several-keys', areKeysKnown: false } : { type: 'one-key' }
     }
-    const allowsPlainBatch = watch === null && (isMultiLoose || databases.isCache(bucket))
-    if (allowsPlainBatch) return { type: 'plain-batch' }
+    if (this.#allowsPlainBatch(watch)) return { type: 'plain-batch' }
     if (obstacle.cause !== 'scan' && hasTransactions(bucket, this.#shared))
       return { type: 'several-keys', areKeysKnown: this.#areKeysKnown() }
     return { type: 'refused', refusal: obstacle.refusal }
@@ -172,7 +206,7 @@ export class Transaction {
   }
 
   #asPlainBatch(): Job {
-    const parts = this.#queued.map(({ command, words }) => this.#partOf(command, words, 'plain-batch'))
+    const parts = this.#queued.map((queued) => this.#partOf(queued, 'plain-batch'))
     return exclusiveJob((execution) => runBatch(parts, execution))
   }
 
@@ -213,7 +247,7 @@ export class Transaction {
   }
 
   #onOneKey(watch: Watch | null): Job {
-    const plans = this.#queued.map(({ command, words }) => this.#partOf(command, words, 'one-key') as CommandPlan)
+    const plans = this.#queued.map((queued) => this.#partOf(queued, 'one-key') as CommandPlan)
     const guards = Array.from(watch?.revisions ?? [], ([key, revision]): KeyOperation => ({
       key,
       steps: [{ ...STAT, condition: 'revision', versions: [revision] }],
@@ -285,12 +319,17 @@ export class Transaction {
   }
 
   /** Returns the plan or task of one queued command. As in Redis, a command with bad arguments fails alone. */
-  #partOf(command: Queueable, words: Words, path: 'one-key' | 'plain-batch'): Part {
-    if (command.kind === 'scan') return (execution) => command.run(words, execution)
-    const { bucket } = this.#client.target
+  #partOf({ command, words, refusal }: Queued, path: 'one-key' | 'plain-batch'): Part {
+    const { target } = this.#client
+    const { bucket } = target
+    const mayEvict = path === 'plain-batch' || this.#count === 1
     try {
+      if (refusal !== undefined) throw refusal
+      if (command.kind === 'scan') return (execution) => command.run(words, execution)
       if (command.kind === 'key') {
         const plan = command.plan(words, this.#shared)
+        const tooLarge = mayEvict && overBudget(valueIn(wordOf(words[0]), words), target, this.#shared)
+        if (tooLarge) throw tooLarge
         const joint = jointWorkOf(command, words, bucket, this.#shared)
         return joint?.task ?? plan
       }
@@ -303,7 +342,7 @@ export class Transaction {
       }
       return this.#localPlanOf(command, words)
     } catch (error) {
-      return planWith(asReply(error))
+      return (mayEvict && evictionInstead(words, error, target, this.#shared)) || planWith(asReply(error))
     }
   }
 

@@ -405,7 +405,7 @@ export const WhoamiJson = Type.Object({
 })
 
 export const RedisJson = Type.Object({
-  databases: rows({ number: integer(), bucket: text() }, 'The bucket of each database.'),
+  databases: rows({ number: integer(), bucket: text() }, 'The bucket of each database that the token may read.'),
   cache: flag('Whether the first write to a database creates a cache instead of an atomic bucket.'),
   valueBytesMax: count('The largest value that this node takes.'),
 })

@@ -70,6 +70,36 @@ describe('clients', { timeout: 120_000 }, () => {
     expect((await batch.exec())?.slice(-4).map(([error, reply]) => error ?? reply)).toEqual(['OK', 'OK', '1', 300])
   })
 
+  it('what clients ask when they connect does not count as refused', async () => {
+    const redis = new Redis(url)
+    onTestFinished(() => redis.disconnect())
+    const client = await createClient({ url }).connect()
+    onTestFinished(() => client.destroy())
+    await expect(redis.call('COMMAND', 'DOCS')).rejects.toThrow('unknown subcommand')
+    await expect(
+      createClient({ url, RESP: 3, maintNotifications: 'enabled', socket: { reconnectStrategy: false } })
+        .on('error', () => {})
+        .connect(),
+    ).rejects.toThrow('unknown subcommand')
+    expect(await (await fetch(`${cluster.urls[0]}/metrics`)).text()).not.toMatch(/^quorate_redis_refused_total\{/m)
+  })
+
+  it('ioredis, whose batch loses only the value that is too large', async () => {
+    const redis = new Redis(`${url}/5`)
+    onTestFinished(() => redis.disconnect())
+    await redis.set('large', 'old')
+    const replies = await redis
+      .multi()
+      .set('small', 'new')
+      .set('large', Buffer.alloc(2 ** 20 + 1))
+      .exec()
+    expect(replies?.map(([error, reply]) => error?.message ?? reply)).toEqual([
+      'OK',
+      expect.stringMatching(/too large/),
+    ])
+    expect(await redis.mget('small', 'large')).toEqual(['new', 'old'])
+  })
+
   it('redis-cli and redis-benchmark', async ({ skip }) => {
     skip(probe('redis-cli', '--version') === null, 'redis-cli is not installed (Debian, Ubuntu: package redis-tools)')
     const cli = async (...words: string[]): Promise<string> => (await run('redis-cli', '-p', port, ...words)).stdout

@@ -21,7 +21,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
-import { startRespCluster } from './cluster.ts'
+import { configure, startRespCluster } from './cluster.ts'
 import { CLOSED, RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { findPython, NO_REDIS_PY, run } from '../../../scripts/harness/redis-tools.ts'
 
@@ -148,6 +148,28 @@ it('@keyv/redis and cache-manager store, find and delete many keys at once', WIT
   expect([await keyv.deleteMany(['a', 'b']), await keyv.has('a'), await keyv.has('c')]).toEqual([true, false, true])
   await keyv.clear()
   expect(await keyv.get('c')).toBeUndefined()
+})
+
+it('@keyv/redis stores nothing of more than 256 keys or 1 MiB, except in a cache', WITHIN, async () => {
+  await configure(cluster, 'redis-7', { preset: 'cache', w: 'all' })
+  for (const database of [3, 7]) {
+    const keyv = createKeyv(`redis://127.0.0.1:${portOf(0)}/${database}`).on('error', () => {})
+    onTestFinished(() => keyv.disconnect())
+    for (const [count, value] of [
+      [257, 'small'],
+      [2, 'x'.repeat(600_000)],
+    ] as const) {
+      await keyv.setMany(range(count).map((at) => ({ key: `${count}:${at}`, value })))
+      expect(await keyv.has(`${count}:0`)).toBe(database === 7)
+    }
+  }
+})
+
+it('@nest-lab/throttler-storage-redis needs an atomic database', WITHIN, async () => {
+  await configure(cluster, 'redis-7', { preset: 'cache', w: 'all' })
+  const storage = new ThrottlerStorageRedisService(`redis://127.0.0.1:${portOf(0)}/7`)
+  onTestFinished(() => storage.onModuleDestroy())
+  await expect(storage.increment('alice', HOUR_MS, 1, HOUR_MS, 'default')).rejects.toThrow('CROSSSLOT')
 })
 
 it('redlock 5 locks several resources together or not at all', WITHIN, async () => {

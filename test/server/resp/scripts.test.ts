@@ -184,13 +184,45 @@ describe('a value that is too large', () => {
     for (const bytes of [3000, 30_000]) expect(await valueAfter(9, ['SET', 'stale', Buffer.alloc(bytes)])).toBe('$-1')
   })
 
+  it.for([
+    ['--value-bytes-max', CACHE, large],
+    ['the cache', 9, Buffer.alloc(3000)],
+  ] as const)('fails alone in a batch and evicts its key, if it exceeds %s', async ([, database, value]) => {
+    const client = await clientOf(0, database)
+    const [evicted, refused] = [matching(/^-ERR .* bytes.*evicted$/), matching(/^-ERR (?!.*evicted).* bytes/)]
+    await client.send('MSET', ...['a', 'b', 'c', 'd'].flatMap((key) => [key, 'old']))
+    const batch = ['SETEX a 600 new', ['SETEX', 'b', 600, value], ['SET', 'c', value, 'XX'], ['SET', 'd', value]]
+    expect((await client.pipeline('MULTI', ...batch, 'SET d new', 'EXEC', 'MGET a b c d')).slice(-2)).toEqual([
+      ['*5', '+OK', evicted, refused, evicted, '+OK'],
+      ['*4', '$new', '$-1', '$old', '$new'],
+    ])
+    expect(await valueAfter(database, 'MULTI', ['SETEX', 'stale', 600, value], 'EXEC')).toBe('$-1')
+  })
+
   it('changes nothing with a condition or a bad option, in a transaction or script, or outside a cache', async () => {
     for (const options of [['NX'], ['EX', 60, 'XX'], ['EX', 0], ['EX'], [...Array<string>(9).fill('GET'), 'NX']])
       expect(await valueAfter(CACHE, ['SET', 'stale', large, ...options])).toBe('$old')
-    expect(await valueAfter(CACHE, 'MULTI', ['SET', 'stale', large], 'EXEC')).toBe('$old')
+    expect(await valueAfter(CACHE, 'MULTI', ['SET', 'stale', large], 'SET stale new', 'EXEC')).toBe('$old')
+    expect(await valueAfter(CACHE, 'WATCH stale', 'MULTI', ['SET', 'stale', large], 'EXEC')).toBe('$old')
+    expect(await valueAfter(ATOMIC, 'MULTI', 'SET stale new', ['SET', 'other', large], 'EXEC')).toBe('$old')
     expect(await valueAfter(CACHE, ['EVAL', "redis.call('set', KEYS[1], ('a'):rep(2 ^ 21))", 1, 'stale'])).toBe('$old')
     expect(await valueAfter(ATOMIC, ['SET', 'stale', large])).toBe('$old')
   })
+})
+
+it('an unsupported command fails alone in a batch, but SELECT and a limit on the whole refuse all', async () => {
+  const client = await clientOf(0, CACHE)
+  const exec = async (...commands: string[]): Promise<Wire | undefined> =>
+    (await client.pipeline('MULTI', ...commands, 'EXEC')).at(-1)
+  const unknown = matching(/^-ERR unknown command 'LPUSH'/)
+  expect(await exec('SET one old', 'LPUSH two x')).toEqual(['*2', '+OK', unknown])
+  expect(await exec('DEL one', 'LPUSH one x')).toEqual(['*2', unknown, unknown])
+  expect(await exec('DEL one', 'SELECT 2', 'DEL two')).toEqual([
+    '*3',
+    ...Array<unknown>(3).fill(matching(/not allowed/)),
+  ])
+  expect(await exec('DEL one', ...Array<string>(10_000).fill('LPUSH two x'))).toContainEqual(matching(/at most 10000/))
+  expect(await client.send('GETDEL', 'one')).toBe('$old')
 })
 
 it('a misspelled flag in a shebang is refused', async () => {

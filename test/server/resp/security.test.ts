@@ -6,6 +6,8 @@ import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { connect as connectClient } from '../../../src/clients/client/index.ts'
+import type { RedisSettings } from '../../../src/support/schemas/status.ts'
 import { COMMANDS } from '../../../src/server/resp/commands/table.ts'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
@@ -70,6 +72,16 @@ describe('with tokens and TLS', { timeout: 120_000 }, () => {
     for (const command of commands) expect(await client.pipeline(command), command).toEqual([matching(/^-NOPERM /)])
     const replies = await client.pipeline('UNWATCH', 'MULTI', 'EVAL return 1 k', 'EXEC', 'INFO')
     expect(replies.slice(3)).toEqual([['*1', matching(/^-NOPERM /)], matching(/number_of_cached_scripts:0/)])
+  })
+
+  it('names to a token only the databases that it may read', async () => {
+    const bucketsFor = async (token: string): Promise<string[]> => {
+      await using client = await connectClient(cluster.urls, { token, ca })
+      const { body } = await client.request('GET', '/v1/redis')
+      return (JSON.parse(body.toString()) as RedisSettings).databases.map(({ bucket }) => bucket)
+    }
+    expect([await bucketsFor(tokens.writer), await bucketsFor(tokens.monitor)]).toEqual([['redis-0'], []])
+    for (const token of [tokens.admin, tokens.reader]) expect(await bucketsFor(token)).toHaveLength(16)
   })
 
   it('lets a token that may only read use several keys, but not write them', async () => {

@@ -52,7 +52,10 @@ export function processRoutes(
     operationId: 'redisSettings',
     summary: 'Shows which buckets this node serves as Redis databases',
     answer: jsonDoc('The settings of this node, also if its Redis port is off.', RedisJson),
-    handler: () => redis,
+    handler: ({ principal }) => ({
+      ...redis,
+      databases: redis.databases.filter(({ bucket }) => access.allows(principal, 'read', bucket)),
+    }),
   })
 
   route('GET', '/healthz', {

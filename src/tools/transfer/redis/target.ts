@@ -34,7 +34,9 @@ export async function targetOf(
     : bucketsOf([])
   const name = named ?? buckets.get(database)
   if (typeof name !== 'string')
-    throw new UsageError(`the cluster has no database ${database}; give --bucket, and map it with --resp-databases`)
+    throw new UsageError(
+      `the cluster has no database ${database} that the token may use; give another token, or give --bucket and map it with --resp-databases`,
+    )
   const bucket = await lookUpBucket(connection, name)
   const isUsable = bucket.isAtomic || bucket.settings['conflict'] === 'lww'
   if (!isUsable && ((await configuredBuckets(connection)).has(name) || (await holdsKeys(connection, bucket))))

@@ -4,7 +4,7 @@
 import { bucketsOf } from '../../../server/resp/databases.ts'
 import { keyStartsWith, prefixesOfNames } from '../../../support/binary-keys.ts'
 import { expectJson } from '../../command/answers.ts'
-import { objectsAt, textAt } from '../../command/json-object.ts'
+import { numberAt, objectsAt, textAt } from '../../command/json-object.ts'
 import type { BackupPart } from '../backup-format.ts'
 import type { Environment } from '../environment.ts'
 import type { RestoreOptions } from './options.ts'
@@ -17,7 +17,8 @@ export class KeyFilter {
 
   static async of(options: RestoreOptions, env: Environment): Promise<KeyFilter> {
     const reported = options.prefix === undefined || options.verify ? null : await askForDatabases(env)
-    return new KeyFilter(options, new Set(reported ?? bucketsOf([]).values()))
+    // The node leaves out the databases that the token may not read, which may be the backup's source.
+    return new KeyFilter(options, new Set(new Map([...bucketsOf([]), ...(reported ?? [])]).values()))
   }
 
   private constructor({ prefix = '', into }: RestoreOptions, databases: ReadonlySet<string>) {
@@ -46,10 +47,13 @@ export class KeyFilter {
   }
 }
 
-/** Returns the buckets that serve as Redis databases, or null if the node is too old to say. */
-async function askForDatabases(env: Environment): Promise<string[] | null> {
+/** Returns the buckets of the Redis databases by number, or null if the node is too old to say. */
+async function askForDatabases(env: Environment): Promise<(readonly [number, string])[] | null> {
   await using connection = await env.connect()
   const answer = await connection.ask({ method: 'GET', path: '/v1/redis' })
   if (answer.status === 404) return null
-  return objectsAt(expectJson(answer, 'databases'), 'databases').flatMap((one) => textAt(one, 'bucket') ?? [])
+  return objectsAt(expectJson(answer, 'databases'), 'databases').flatMap((one) => {
+    const [number, bucket] = [numberAt(one, 'number'), textAt(one, 'bucket')]
+    return typeof number === 'number' && typeof bucket === 'string' ? [[number, bucket] as const] : []
+  })
 }
