@@ -12,7 +12,7 @@ import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { whyNotOfType } from './data-types.ts'
 import type { Environment } from './environment.ts'
-import type { Input, InputItem } from './import-input.ts'
+import type { Input, InputItem, InputSummary } from './import-input.ts'
 import { InputWarnings } from './input-warnings.ts'
 import { BrokenInput } from './input/item.ts'
 import { lookUpTarget, policyFor } from './new-bucket.ts'
@@ -101,7 +101,7 @@ class DryRun {
       progress.stop()
     }
     const isComplete = this.#tally.failed === 0 && broken === null
-    await this.#summarize(isComplete)
+    await this.#summarize(isComplete, input.summary?.() ?? {})
     if (isComplete) return
     this.#tally.printReasons()
     if (broken !== null) this.#env.note(`  the input is broken: ${broken}`)
@@ -120,7 +120,7 @@ class DryRun {
     if (this.#firstKeys.length < KEYS_SHOWN_MAX) this.#firstKeys.push(key)
   }
 
-  async #summarize(complete: boolean): Promise<void> {
+  async #summarize(complete: boolean, ofInput: Partial<InputSummary>): Promise<void> {
     const { stored: keys, expired, failed, reasons } = this.#tally
     const { duplicates } = this.#warnings
     const bucket = this.#bucketName
@@ -135,7 +135,7 @@ class DryRun {
     if (firstKeys.length > 0) lines.push(`first keys: ${firstKeys.map(quote).join(', ')}`)
     const counts = { items: this.#items, keys, bytes: this.#bytes, duplicates, expired, failed }
     const json = { dryRun: true, bucket, complete, ...counts, failures: Object.fromEntries(reasons), firstKeys }
-    await this.#env.summarize(json, lines.join('\n  '))
+    await this.#env.summarize({ ...json, ...ofInput.json }, [...lines, ...(ofInput.lines ?? [])].join('\n  '))
   }
 }
 

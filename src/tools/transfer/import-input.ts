@@ -16,7 +16,7 @@ export interface Input {
   fraction?(): number | null
   /** Interrupts `items` while it waits. */
   stop?(): void
-  summary?(): InputSummary
+  summary?(): Partial<InputSummary>
 }
 
 /** What an input adds to the summary. */

@@ -17,6 +17,7 @@ import { warnOfEvictions } from './evictions.ts'
 import type { Input } from './import-input.ts'
 import { InputWarnings } from './input-warnings.ts'
 import { toUtf8 } from './input/decoding.ts'
+import { type Header, headerSummary } from './input/header-messages.ts'
 import { BrokenInput } from './input/item.ts'
 import { type InputOptions, readRecords } from './input/read-records.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
@@ -31,7 +32,7 @@ export interface WriteOptions extends Pick<WriterOptions, 'concurrency' | 'w'> {
   readonly run?: string
 }
 
-export interface ImportOptions extends WriteOptions, Omit<InputOptions, 'name' | 'rule'> {
+export interface ImportOptions extends WriteOptions, Omit<InputOptions, 'name' | 'rule' | 'onHeader'> {
   readonly bucket?: string
   readonly dryRun?: boolean
   readonly keyField?: string
@@ -101,6 +102,7 @@ async function refuseOtherFormats(file: string): Promise<void> {
 
 function fileInput({ chunks, bytes }: Source, options: InputOptions): Input {
   let bytesRead = 0
+  let header: Header | undefined
   async function* read(): AsyncGenerator<Uint8Array> {
     try {
       for await (const chunk of chunks as AsyncIterable<Uint8Array>) {
@@ -112,7 +114,8 @@ function fileInput({ chunks, bytes }: Source, options: InputOptions): Input {
     }
   }
   return {
-    items: (notify) => readRecords(read(), options, notify),
+    items: (notify) => readRecords(read(), { ...options, onHeader: (row) => (header = row) }, notify),
+    summary: () => (header ? { json: { header }, lines: [headerSummary(header)] } : {}),
     fraction: () => (bytes === 0 ? null : bytesRead / bytes),
     stop: () => chunks.destroy(),
   }

@@ -188,3 +188,22 @@ test('--partial-keys accepts a row in which one of the key columns is empty', as
   const { status, puts } = await importText(created, table, `${flags} --partial-keys`)
   expect([status, puts.map(({ url }) => url).sort()]).toEqual([0, ['/v1/kv/b/eu-a', '/v1/kv/b/us-']])
 })
+
+test.for(['', '--dry-run', '--header-line 1'])(
+  'the summary names the row taken as the header, with %j',
+  async (flags) => {
+    const stdin = 'site_name,Corner shop\ntheme,dark\n'
+    const header = { line: 1, cells: ['site_name', 'Corner shop'] }
+    expect((await importText(created, stdin, flags)).summary).toMatchObject({ items: 1, header })
+    const node = await fakeCluster(({ method }) => (method === 'GET' ? problem(404, 'not-found') : created()))
+    onTestFinished(() => node.close())
+    const { stdout } = await runCli(`import - --bucket b --url ${node.url} ${flags}`.trim().split(' '), { stdin })
+    expect(stdout).toMatch(/line 1 is taken as the header: "site_name,Corner shop"; .*--columns/)
+  },
+)
+
+test('with --columns, every row is an item and the summary names no header', async () => {
+  const { summary } = await importText(created, 'site_name,Corner shop\ntheme,dark\n', '--columns key,value')
+  expect(summary).toMatchObject({ items: 2, stored: 2 })
+  expect(summary).not.toHaveProperty('header')
+})

@@ -328,20 +328,40 @@ describe('tables', () => {
     'Harbour,2026-05-10 09:30:00.000+0000\nMill,2026-05-11 09:30:00.000+0000\n',
     'ann@example.com,name\nbob@example.com,Bob\n',
     'ann,NULL\nbob,7\n',
-    'ann,Oslo\nbob,Paris\n',
-    'ann,Oslo\n',
   ])('the first row of %j is taken as the header with a warning, which an option ends', async (text) => {
     const rows = text.split('\n').length - 1
     const aboutHeader = async (options: Options): Promise<unknown> => {
       const { items, notices } = await read(text, options)
       return [items.length, notices.filter((notice) => notice.includes('header'))]
     }
-    expect(await aboutHeader({})).toEqual([rows - 1, matching(/^line 1 .* not imported.*--columns/)])
+    expect(await aboutHeader({})).toEqual([rows - 1, matching(/^line 1 is taken as the header.*--columns/)])
     expect(await aboutHeader({ headerLine: 1 })).toEqual([rows - 1, []])
     expect(await aboutHeader({ columns: ['a', 'b'] })).toEqual([rows, []])
   })
 
-  test('a header is doubted if the key option names a number, and not if its names speak for it', async () => {
+  test.each<[string, string, Options]>([
+    ['a short first row', 'Oslo,OSL,\nBergen,BGO,west\nBodø,BOO,north\n', {}],
+    ['a first row of one cell', 'Oslo,,\nBergen,BGO,west\nBodø,BOO,north\n', {}],
+    ['a cell "key" in the second row', 'lock,a,b\nkey,c,d\ndoor,e,f\n', {}],
+    ['equal cells', 'ann,ann,x\nbob,b,y\ncy,c,z\n', {}],
+    ['a repeated first row', 'ann,a,x\nbob,b,y\nann,a,x\n', {}],
+    ['a number', 'ann,1,x\nbob,2,y\ncy,3,z\n', {}],
+    ['a key option', 'ann,a,x\nbob,b,y\ncy,c,z\n', BY_ID],
+    ['a wrong --header-line', 'ann,a,x\nbob,b,y\n\ncy,c,z\n', { headerLine: 3 }],
+    ['a long empty start', `${`${' '.repeat(1000)}\n`.repeat(270)}ann,a,x\nbob,b,y\ncy,c,z\n`, { format: 'csv' }],
+  ])('with %s and no header, the message offers --columns, which reads every row', async (_, text, options) => {
+    const { error, notices } = await read(text, options)
+    const messages = error === undefined ? notices.filter((notice) => notice.includes('header')) : [error]
+    expect(messages).toEqual(matching(/give --columns a,b,… without --header-line$/))
+    const { headerLine: _line, ...others } = options
+    expect((await read(text, { ...others, columns: ['id', 'b', 'c'] })).items).toHaveLength(3)
+  })
+
+  test('a duplicate in --columns is not answered with an option that would drop a row', async () => {
+    expect((await read('a,b\n', { columns: ['n', 'n'] })).error).toMatch(/duplicate column "n"; rename one$/)
+  })
+
+  test('a header is doubted if the key option names a number, and not for another column’s name', async () => {
     expect((await read('1,ann\n2,bob\n', { rule: ruleOfFields(['1']) })).notices).toEqual(matching(/holds "1"/))
     expect((await read('id,2026-01-01\na,1\n', BY_ID)).notices).toEqual([])
     for (const text of ['city,people\nOslo,700\n', 'user_id,city\nann,Oslo\n'])

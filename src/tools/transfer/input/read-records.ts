@@ -12,6 +12,7 @@ import { ByteWindow } from './byte-window.ts'
 import { toUtf8 } from './decoding.ts'
 import { conversionAdvice, isRedisCommands, REDIS_COMMANDS } from './foreign-exports.ts'
 import { type BadItem, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
+import type { Header } from './header-messages.ts'
 import { readJson } from './json-reader.ts'
 import { looksLikeTable } from './table-layout.ts'
 import { readTable, sampleOf } from './table-reader.ts'
@@ -36,6 +37,8 @@ export interface InputOptions {
   readonly headerLine?: number
   readonly columns?: readonly string[]
   readonly shortRows?: boolean
+  /** Gets the row that is taken as a table's header. */
+  readonly onHeader?: (header: Header) => void
 }
 
 /** The result for one item: its record, or why it has none. `label` locates the item in messages, as in "line 7". */
@@ -134,6 +137,7 @@ async function itemsOf(
       delimiter: delimiter ?? (format === 'tsv' ? '\t' : undefined),
       likelyDelimiter: named === 'tsv' ? '\t' : undefined,
       keyColumns: fieldsOfRule(rule),
+      onHeader: options.onHeader,
     }
     return readTable(window, { ...table, quoting, headerLine, columns, shortRows }, notify)
   }

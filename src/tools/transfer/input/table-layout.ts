@@ -8,7 +8,7 @@
 import { isUtf8 } from 'node:buffer'
 import { shellWord } from '../../../support/shell-word.ts'
 import { quote } from '../../command/text.ts'
-import { headerDoubt } from './header-doubt.ts'
+import { type Header, headerWarning, IF_NO_HEADER } from './header-messages.ts'
 import { needsOption, NOT_DECODABLE, type Notify } from './item.ts'
 import { type Dialect, type Quoting, type Row, sampleRows } from './table-rows.ts'
 
@@ -25,6 +25,7 @@ export interface TableOptions {
   readonly keyColumns: readonly string[] | null
   /** Whether cells that are missing at the end of a row count as empty. */
   readonly shortRows?: boolean | undefined
+  readonly onHeader?: ((header: Header) => void) | undefined
 }
 
 export interface TableLayout {
@@ -76,22 +77,27 @@ export async function layoutOf(
   if (reading.rows.length === 0) return null
   const header = headerOf(reading, options)
   if (header !== null && options.headerLine === undefined && header.line !== reading.firstLine)
-    notify(`the header is taken from line ${header.line}, and the text above it is skipped; --header-line changes that`)
+    notify(
+      `the header is taken from line ${header.line}, and the text above it is skipped; --header-line changes that; ${IF_NO_HEADER}`,
+    )
   if (header !== null && options.columns === undefined && !isUtf8(header.bytes))
-    throw needsOption(`line ${header.line}, the header: ${NOT_DECODABLE}`)
+    throw needsOption(`line ${header.line}: ${NOT_DECODABLE}`)
   const names = options.columns ?? header?.cells.slice(0, usedWidth(header)).map((cell) => cell.trim()) ?? []
   const twice = names.find((name, at) => name !== '' && names.indexOf(name) < at)
   if (twice !== undefined) {
-    const where = options.columns === undefined ? `the header on line ${header?.line}` : '--columns'
-    const advice = `rename one, or name all columns with --columns a,b,… --header-line ${header?.line ?? 1}`
-    throw needsOption(`${where} has the duplicate column ${quote(twice)}; ${advice}`)
+    const flaw = `has the duplicate column ${quote(twice)}; rename one`
+    if (header === null || options.columns !== undefined) throw needsOption(`--columns ${flaw}`)
+    const advice = `name all columns with --columns a,b,… --header-line ${header.line}`
+    throw needsHeader(`the header on line ${header.line} ${flaw}, or ${advice}`)
   }
   if (header !== null && options.headerLine === undefined) {
     const wanted = header === reading.keyed ? (options.keyColumns ?? ['key']) : []
     const keyCells = wanted.flatMap((name) => names[columnOf(names, name)] ?? [])
-    const doubt = headerDoubt(header, reading.rows.slice(reading.rows.indexOf(header) + 1), keyCells)
-    if (doubt !== null) notify(doubt)
+    // If the row names the key's columns, the others may well be named by a date or number.
+    const warning = headerWarning({ line: header.line, cells: keyCells.length > 0 ? keyCells : names })
+    if (warning !== null) notify(warning)
   }
+  if (header !== null) options.onHeader?.({ line: header.line, cells: header.cells })
   // A header written as "a, b, c" shows that the spaces around delimiters are padding, and not part of the cells.
   const laterCells = header?.bytes.toString().trim().split(reading.delimiter).slice(1, names.length) ?? []
   const isPadded = laterCells.length > 0 && laterCells.every((cell) => cell.startsWith(' '))
@@ -107,6 +113,11 @@ export function columnOf(names: readonly string[], wanted: string): number {
   const folded = names.map((name) => name.toLowerCase())
   const at = folded.indexOf(wanted.trim().toLowerCase())
   return at === folded.lastIndexOf(wanted.trim().toLowerCase()) ? at : -1
+}
+
+/** The error for a header that is missing or in doubt. */
+export function needsHeader(message: string): Error {
+  return needsOption(`${message}; ${IF_NO_HEADER}`)
 }
 
 /** The number of cells up to the last one that is not blank. */
@@ -169,7 +180,7 @@ function headerOf({ rows, keyed }: Reading, { headerLine, columns, keyColumns }:
   const [first] = rows
   if (headerLine !== undefined) {
     if (first?.line === headerLine) return first
-    throw needsOption(`--header-line: no row with column names starts on line ${headerLine}`)
+    throw needsHeader(`--header-line: no row with column names starts on line ${headerLine}`)
   }
   if (columns !== undefined || first === undefined) return null
   const [width] = mostCommon(rows.map(usedWidth))
@@ -183,14 +194,14 @@ function headerOf({ rows, keyed }: Reading, { headerLine, columns, keyColumns }:
   if (keyed !== undefined && (keyColumns !== null || keyed.line <= header.line || followsGap(keyed))) return keyed
   if (keyed !== undefined && rows.indexOf(keyed) === at + 1 && keyed.cells[0]?.trim() === 'key') {
     const advice = `name it with --header-line ${header.line} or --header-line ${keyed.line}`
-    throw needsOption(`the header may be line ${header.line}, or line ${keyed.line} below a title; ${advice}`)
+    throw needsHeader(`the header may be line ${header.line}, or line ${keyed.line} below a title; ${advice}`)
   }
   if (rows.slice(0, at).some((row) => filled(row) > 1) && !followsGap(header)) {
     const advice = `name the header with --header-line ${first.line} or --header-line ${header.line}`
-    throw needsOption(`line ${first.line} has fewer cells than the rows below it, so it may be a title; ${advice}`)
+    throw needsHeader(`line ${first.line} has fewer cells than the rows below it, so it may be a title; ${advice}`)
   }
   const number = header.cells.find((cell) => NUMBER.test(cell.trim()))
   if (number === undefined) return header
-  const advice = `name the columns with --columns a,b,…, or the header with --header-line ${header.line}`
-  throw needsOption(`line ${header.line} holds the number ${quote(number)}, so it may not be a header; ${advice}`)
+  const advice = `if it is one, give --header-line ${header.line}`
+  throw needsHeader(`line ${header.line} holds the number ${quote(number)}, so it may not be a header; ${advice}`)
 }

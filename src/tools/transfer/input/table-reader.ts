@@ -3,9 +3,10 @@
 import { isUtf8 } from 'node:buffer'
 import { counted, quote } from '../../command/text.ts'
 import { type ByteWindow, CARRIAGE_RETURN, isLineBreak } from './byte-window.ts'
-import { type BadItem, type Item, needsOption, NOT_DECODABLE, type Notify } from './item.ts'
+import { type BadItem, type Item, NOT_DECODABLE, type Notify } from './item.ts'
+import { IF_NO_HEADER } from './header-messages.ts'
 import { SpanningCells } from './spanning-cells.ts'
-import { columnOf, layoutOf, type TableOptions, usedWidth } from './table-layout.ts'
+import { columnOf, layoutOf, needsHeader, type TableOptions, usedWidth } from './table-layout.ts'
 import { type Dialect, readRows, type Row } from './table-rows.ts'
 
 const SAMPLE_BYTES = 256 * 1024
@@ -33,11 +34,15 @@ export async function* readTable(
   const delimiter = options.delimiter ?? declared
   const layout = await layoutOf(await sampleOf(window), window.line, { ...options, delimiter }, notify)
   const usual: Dialect = { delimiter: delimiter ?? ',', quoting: options.quoting ?? 'double', isPadded: false }
-  const { dialect = usual, header = null, names = [] } = layout ?? {}
-  const missing = layout && options.keyColumns?.find((name) => columnOf(names, name) < 0)
+  const {
+    dialect = usual,
+    header = null,
+    names = options.headerLine === undefined ? (options.columns ?? []) : [],
+  } = layout ?? {}
+  const missing = names.length > 0 && options.keyColumns?.find((name) => columnOf(names, name) < 0)
   if (typeof missing === 'string') {
     const advice = 'check --key-field, or name the header with --header-line or the delimiter with --delimiter'
-    throw needsOption(`the table has no column ${quote(missing)}, only ${names.map(quote).join(', ')}; ${advice}`)
+    throw needsHeader(`the table has no column ${quote(missing)}, only ${names.map(quote).join(', ')}; ${advice}`)
   }
   while (header !== null && window.line < header.line) await window.skipLine()
   const table = new Table(names, options, notify)
@@ -51,8 +56,9 @@ export async function* readTable(
       if (row.type === 'bad') yield row
     } else if (row.type === 'bad') yield row
     else if (isEmpty(row)) continue
-    else if (header !== null && repeats(row, header)) notify(`line ${row.line} repeats the header and is skipped`)
-    else if (layout === null) throw needsOption('the start of the table has no header; name it with --header-line')
+    else if (header !== null && repeats(row, header))
+      notify(`line ${row.line} repeats the header and is skipped; ${IF_NO_HEADER}`)
+    else if (names.length === 0) throw needsHeader('the start of the table has no header; name it with --header-line')
     else yield table.itemOf((last = row))
   }
   spanning.finish()
