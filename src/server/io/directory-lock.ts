@@ -55,8 +55,11 @@ const ATTEMPTS_MAX = 50
 const LOCK_NAME = /^\.lock\.(\d{1,15})$/
 /** Covers `.lock.<number>` and `.taking.<pid>.<8 digits>`. */
 const NAME_BYTES_MAX = 28
-/** What bind(2) and link(2) report in a writable directory if the file system has no sockets or no hard links. */
-const UNSUPPORTED_CODES = ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EPERM', 'EINVAL'] as const
+/**
+ * What bind(2) and link(2) report in a writable directory if the file system has no sockets or no hard links. gVisor
+ * gives the last two for a link to a socket.
+ */
+const UNSUPPORTED_CODES = ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EPERM', 'EINVAL', 'EBADF', 'EXDEV'] as const
 
 /**
  * Locks the directory, and creates it if it is missing. Rejects with `config` if a running process holds it, or if it
@@ -176,7 +179,7 @@ function unsupportedFailure(path: string, error: unknown): QuorateError | null {
     `cannot use ${path} as the data directory: its lock needs ${feature}, which this file system refuses: ` +
     `${describeCode(code)}. Choose a directory on another file system with --data (in a clone, ` +
     '"npm start -- --data DIR"), and move any data there. In WSL, choose one in your Linux home folder instead of ' +
-    '/mnt, and in a container, use a named volume'
+    '/mnt, and in a container, use a named volume and a runtime other than gVisor'
   return new QuorateError('config', message, { cause: error })
 }
 

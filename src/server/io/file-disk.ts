@@ -86,14 +86,20 @@ export class FileDisk implements Disk {
 
   /**
    * Creates the directory if it is missing, locks it and makes it private. Rejects with `config` if it is locked or
-   * cannot be used. `onWait` is called before a wait for another kernel's lock.
+   * cannot be used. `onWait` is called before a wait for another kernel's lock, and `onFenceFailure` if the WAL then
+   * stays open to that holder's late writes.
    */
-  static async open(path: string, onWait: () => void = () => {}): Promise<FileDisk> {
+  static async open(
+    path: string,
+    onWait: () => void = () => {},
+    onFenceFailure: (reason: string) => void = () => {},
+  ): Promise<FileDisk> {
     const watchdog = new DiskWatchdog()
     const lock = await lockDirectory(path, { watchdog, onWait })
     try {
       const permissions = await restrictPermissions(path)
-      if (lock.isFromOtherKernel) await fenceLog(path)
+      const fenceFailure = lock.isFromOtherKernel ? await fenceLog(path) : null
+      if (fenceFailure !== null) onFenceFailure(fenceFailure)
       return new FileDisk(path, await open(path, 'r'), lock, watchdog, permissions)
     } catch (error) {
       await lock.release()

@@ -2,6 +2,9 @@
 // its machine or its volume stalls for long enough, and nothing tells the holder. So a check that finds no other holder
 // permits writes only for `LEASE_MS` from its beginning, and a new holder waits longer than that before it writes.
 //
+// A check that fails renews the lease too, or `refresh` would spin on a deleted directory. And the lease is only as
+// good as the clocks: both may stand still while a virtual machine is paused, so it wakes with a current lease.
+//
 // Invariant: a lock that was taken over is never taken again, because the files no longer match this node's memory.
 
 import { readdir } from 'node:fs/promises'

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { PRIVATE_FILE_MODE } from './data-directory.ts'
 import { open } from './open-file.ts'
 import { syncFolder } from './sync-folder.ts'
+import { reasonOf } from './system-error.ts'
 
 const SEGMENT = /^log-\d+$/
 const CHUNK_BYTES = 4 << 20
@@ -15,13 +16,13 @@ const CHUNK_BYTES = 4 << 20
 const COPY_MS_MAX = 2500
 
 /**
- * Replaces the newest WAL segment by a copy. If the disk is too full, too slow or damaged, the segment stays as it is,
- * because the node must still start.
+ * Replaces the newest WAL segment by a copy, and returns null. If the disk is too full, too slow or damaged, it returns
+ * the reason instead of throwing, because the node must still start.
  */
-export async function fenceLog(directory: string): Promise<void> {
+export async function fenceLog(directory: string): Promise<string | null> {
   const segments = (await readdir(directory)).filter((name) => SEGMENT.test(name))
   const newest = segments.sort((a, b) => a.length - b.length || (a < b ? -1 : 1)).at(-1)
-  if (newest === undefined) return
+  if (newest === undefined) return null
   const path = join(directory, newest)
   // Recovery removes a file of this name if a crash leaves it behind.
   const temporary = `${path}.tmp`
@@ -30,8 +31,10 @@ export async function fenceLog(directory: string): Promise<void> {
     await copyInTime(path, temporary)
     await rename(temporary, path)
     await syncFolder(directory)
-  } catch {
+    return null
+  } catch (error) {
     await rm(temporary, { force: true }).catch(() => {})
+    return reasonOf(error)
   }
 }
 
@@ -43,7 +46,7 @@ async function copyInTime(from: string, to: string): Promise<void> {
   for (;;) {
     const { bytesRead } = await source.read(buffer, 0, CHUNK_BYTES, null)
     if (bytesRead === 0) return
-    signal.throwIfAborted()
+    if (signal.aborted) throw new Error(`the copy took more than ${COPY_MS_MAX} ms`)
     await copy.writeFile(buffer.subarray(0, bytesRead))
     await copy.datasync()
   }

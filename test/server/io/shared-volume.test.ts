@@ -38,11 +38,13 @@ vi.mock('node:timers/promises', () => ({
 }))
 
 const LOG = 'log-00000001'
+const onFenceFailure = vi.fn()
 let path = ''
 
 beforeEach(() => {
   path = join(scratchDirectory(), 'data')
   host.duringWait = () => null
+  onFenceFailure.mockClear()
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date', 'performance'] })
   vi.spyOn(Socket.prototype, 'connect').mockImplementation(function (this: Socket) {
     return this.destroy(systemError('ECONNREFUSED', 'connect'))
@@ -59,7 +61,7 @@ function systemError(code: keyof typeof constants.errno, syscall: string): Error
 
 async function openOn(bootId: string | null, directory: string = path): Promise<FileDisk> {
   Object.assign(host, { bootId, waitedMs: 0 })
-  const disk = await FileDisk.open(directory)
+  const disk = await FileDisk.open(directory, undefined, onFenceFailure)
   onTestFinished(() => disk.close())
   return disk
 }
@@ -221,16 +223,18 @@ test('a write that was under way during the takeover is not acknowledged, and mi
   await new Promise((resolve) => process.nextTick(resolve))
   vi.setSystemTime(Date.now() + LEASE_MS)
   await expect(appended).rejects.toThrow('taken over')
+  expect(onFenceFailure).not.toHaveBeenCalled()
   await log.close()
   expect(image()).toEqual(before)
 })
 
-test('a takeover succeeds although the log cannot be copied', async () => {
+test('a takeover succeeds although the log cannot be copied, and says so', async () => {
   const { log } = await writer()
   const before = image()
   vi.mocked(rename).mockRejectedValueOnce(systemError('ENOSPC', 'rename'))
   await openOn('b')
   expect(image()).toEqual(before)
+  expect(onFenceFailure.mock.calls).toEqual([['no space left on device']])
   await log.close()
 })
 
@@ -242,7 +246,7 @@ test('a deleted heartbeat is made again', async () => {
   expect([disk.fileWatch.obstacle, heartbeatsIn(path).length]).toEqual([null, 1])
 })
 
-test.for(['ENOTSUP', 'EPERM', 'EINVAL', 'ENOSYS'] as const)(
+test.for(['ENOTSUP', 'EPERM', 'EINVAL', 'ENOSYS', 'EBADF', 'EXDEV'] as const)(
   'a file system that refuses sockets or hard links with %s gets the way out',
   async (code) => {
     vi.spyOn(Server.prototype, 'listen').mockImplementationOnce(function (this: Server) {
