@@ -210,7 +210,17 @@ export const OPTIONS = {
     {
       header: 'if-match',
       field: 'ifMatch',
-      synonyms: ['cas', 'xx', 'ifExists', 'ifRevision', 'ifVersion', 'ifUnmodifiedSince', 'prevIndex', 'prevValue'],
+      synonyms: [
+        'cas',
+        'xx',
+        'ifExists',
+        'ifRevision',
+        'ifVersion',
+        'ifUnmodifiedSince',
+        'prevExist',
+        'prevIndex',
+        'prevValue',
+      ],
     },
     ENTITY_TAGS,
     KEY,

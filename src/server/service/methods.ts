@@ -499,6 +499,8 @@ const NOTHING = /^(?:|""|null|undefined|None|nil)$/
 function whyBadContext(token: string): string {
   if (NOTHING.test(token))
     return `Quorate-Context is empty${token && ` (${token})`}; a new key needs none, so leave it out if the read returned none`
+  if (token !== 'latest' && token.toLowerCase() === 'latest')
+    return 'Quorate-Context is case-sensitive; to replace all values of the key, send `latest` in lower case'
   if (token.includes('\r')) return 'Quorate-Context has a carriage return; remove the line ending from it'
   return 'Quorate-Context is altered, or belongs to another key or cluster; send the one from a response for this key unchanged (`latest` works on PUT and DELETE only)'
 }

@@ -138,18 +138,12 @@ const WITH_QUORUMS = [
 ] as const
 
 test.each([
-  ...[
-    'consistent',
-    'ConsistentRead',
-    'consistencyLevel',
-    'read-consistency',
-    'quorum',
-    'write_quorum',
-    'sloppy_quorum',
-  ],
-  ...['pr', 'pw', 'dw', 'CL', 'X-Consistency', 'X-Riak-PR', 'x-ms-consistency-level', 'writeConcern', 'linearizable'],
+  ...['consistent', 'ConsistentRead', 'consistencyLevel', 'read-consistency', 'quorum', 'write_quorum'],
+  ...['pr', 'pw', 'dw', 'CL', 'X-Consistency', 'X-Riak-PR', 'x-ms-consistency-level', 'writeConcern'],
 ])('%s is told how to ask for a quorum, as a parameter and as a header', async (name) => {
-  const detail = expect.stringMatching(/Quorate-R or \?r=.*Quorate-W or \?w=/) as string
+  const detail = expect.stringMatching(
+    /Quorate-R or \?r=.*Quorate-W or \?w=.*Quorate-Sloppy: false or \?sloppy=false/,
+  ) as string
   for (const request of WITH_QUORUMS) {
     const inQuery = await app.inject({ ...request, query: { [name]: '2' } })
     expect(inQuery.json()).toMatchObject({ status: 400, code: 'bad-query', parameter: name, detail })
@@ -157,6 +151,56 @@ test.each([
     const inHeader = await app.inject({ ...request, headers: { [name]: '2' } })
     expect(inHeader.json()).toMatchObject({ status: 400, code: 'bad-header', header: name.toLowerCase(), detail })
   }
+})
+
+const ATOMIC = /; leave it out, and use an atomic bucket, .*conflict=atomic$/
+
+test.each([
+  ['pr', '2', /Also send .*sloppy(=|": )false/],
+  ['pw', 'all', /Also send .*sloppy(=|": )false/],
+  ['dw', '2', /unless the bucket has durability=memory$/],
+  ['sloppy_quorum', 'false', /; send .*sloppy(=|": )false instead$/],
+  ['sloppy_quorum', 'true', /; send .*sloppy(=|": )true instead$/],
+  ['basic_quorum', 'true', /so leave it out$/],
+  ['linearizable', '', ATOMIC],
+  ['serialConsistency', 'local', ATOMIC],
+  ['readConcern', 'linearizable', ATOMIC],
+  ['consistency', 'SERIAL', ATOMIC],
+])('%s=%s is told what gives that, in every place', async (name, value, advice) => {
+  const detailOf = async (request: object) =>
+    (await app.inject({ url: KEY, ...request })).json<{ detail: string }>().detail
+  expect(await detailOf({ query: { [name]: value } })).toMatch(advice)
+  for (const header of [name, `Quorate-${name}`])
+    expect(await detailOf({ headers: { [header]: value } })).toMatch(advice)
+  const ops = [{ ...BATCH.ops[0], [name]: value }]
+  const batch = await app.inject({ method: 'POST', url: '/v1/batch', payload: { ops } })
+  const [{ detail }] = batch.json<{ results: [{ detail: string }] }>().results
+  expect(detail).toMatch(advice)
+  expect(detail).not.toMatch(/Quorate-|\?\w+=/)
+})
+
+test.each(['pr=2', 'sloppy_quorum=false'])(
+  'a delete by prefix with %s is not told of sloppy, which it refuses',
+  async (asked) => {
+    const { statusCode, body } = await app.inject({ method: 'DELETE', url: `/v1/kv/words?prefix=p&${asked}` })
+    expect([statusCode, /sloppy[=:]/i.test(body)]).toEqual([400, false])
+  },
+)
+
+test.each([
+  ['overwrite=true', 'Quorate-Context: latest'],
+  ['overwrite=false', 'If-None-Match: *'],
+  ['replace=0', 'If-None-Match: *'],
+  ['prevExist=true', 'If-Match: * or the header If-None-Match: *'],
+])('?%s is told to send %s', async (asked, header) => {
+  expect((await app.inject({ method: 'PUT', url: `${KEY}?${asked}` })).body).toContain(
+    `send the header ${header} instead`,
+  )
+})
+
+test('a context of Latest is told of its capital', async () => {
+  const { body } = await app.inject({ method: 'PUT', url: KEY, headers: { 'quorate-context': 'Latest' } })
+  expect(body).toContain('send `latest` in lower case')
 })
 
 const KEY_ROUTES = Object.entries(paths)

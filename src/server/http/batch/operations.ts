@@ -207,7 +207,8 @@ export function refuseUnknown(fields: Fields, known: ReadonlySet<string>, offere
     const nearest = [...offered].find((one) => isNearMiss(name, one))
     const hint = nearest === undefined ? `the properties are: ${[...offered].join(', ')}` : `did you mean ${nearest}?`
     const properties = [name.slice(0, NAME_CHARS_MAX)]
-    throw new Refusal('unknown-property', `unknown property ${quoted(name)}; ${adviceOnQuorums(name) ?? hint}`, {
+    const advice = adviceOnQuorums(name, fields[name], known.has('r') ? 'operation' : 'request') ?? hint
+    throw new Refusal('unknown-property', `unknown property ${quoted(name)}; ${advice}`, {
       fields: { properties },
     })
   }

@@ -3,6 +3,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { editDistance } from '../../../support/config/nearest.ts'
+import { BOOLEAN } from '../option-values.ts'
 import { HEADER_NAMES } from '../options.ts'
 import { Refusal } from './problems.ts'
 import { bucketCommand, headerTitle, quoted } from './wording.ts'
@@ -48,8 +49,11 @@ const SHORT_QUORUM_NAME = /^(?:[pd]?[rw]|rw|cl|acks|level|readlevel|writelevel)$
 const QUORUM_VALUE = /^(?:|\d|1[0-5]|one|two|three|all|default|majority|strong|linearizable|(?:local_|each_)?quorum)$/i
 const VENDOR_PREFIX = /^x[-_](?:(?:riak|consul|ms|amz)[-_])?/i
 
-export const CONSISTENCY_ADVICE =
-  'choose the consistency of a read with Quorate-R or ?r=, and of a write with Quorate-W or ?w=. Each is one, quorum, all or a number of replicas'
+/**
+ * Where a request can choose its quorums: in its headers and query, or in the fields of an operation. A route that
+ * never counts fallbacks has no option `sloppy`.
+ */
+export type QuorumPlace = 'request' | 'operation' | 'route-without-sloppy'
 
 /** Bounds the work of comparing two names. */
 const COMPARED_CHARS_MAX = 40
@@ -80,8 +84,38 @@ export function mayAskForQuorum(name: string): boolean {
 }
 
 export function asksForQuorum(name: string, value: string): boolean {
-  const words = wordsOf(name.slice(0, COMPARED_CHARS_MAX).replace(VENDOR_PREFIX, ''))
+  const words = quorumWordsOf(name)
   return QUORUM_NAME.test(words) || (SHORT_QUORUM_NAME.test(words) && QUORUM_VALUE.test(value))
+}
+
+function quorumWordsOf(name: string): string {
+  return wordsOf(name.slice(0, COMPARED_CHARS_MAX).replace(VENDOR_PREFIX, ''))
+}
+
+/**
+ * Says how to get what another store's word for a quorum asks for. No such word lets a fallback count, while R and W
+ * do, so the advice includes `sloppy`.
+ */
+export function adviceOnConsistency(name: string, value: string, place: QuorumPlace): string {
+  const words = quorumWordsOf(name)
+  if (/lineari[sz]able|serial/i.test(words + value.slice(0, COMPARED_CHARS_MAX)))
+    return `leave it out, and use an atomic bucket, in which every request on a key is linearizable. Create one with: ${bucketCommand('NAME', 'conflict=atomic')}`
+  if (words.startsWith('basic')) return 'Quorate has no such option, so leave it out'
+  const sloppy = (flag: boolean): string =>
+    place === 'operation' ? `"sloppy": ${flag}` : `Quorate-Sloppy: ${flag} or ?sloppy=${flag}`
+  if (words.startsWith('sloppy'))
+    return place === 'route-without-sloppy'
+      ? 'fallbacks never count on this route, so leave it out'
+      : `send ${sloppy(BOOLEAN.parse(value) === true)} instead`
+  const [r, w] = place === 'operation' ? ['"r"', '"w"'] : ['Quorate-R or ?r=', 'Quorate-W or ?w=']
+  const sentences = [
+    `choose the consistency of a read with ${r}, and of a write with ${w}`,
+    'Each is one, quorum, all or a number of replicas',
+  ]
+  if (place !== 'route-without-sloppy')
+    sentences.push(`Also send ${sloppy(false)}, so that only primary replicas count`)
+  if (words === 'dw') sentences.push('They acknowledge after a sync to disk, unless the bucket has durability=memory')
+  return sentences.join('. ')
 }
 
 /** Explains that N is a setting of the bucket. The example uses the N that was asked for, if that N is valid. */
@@ -94,13 +128,15 @@ export function adviceOnN(bucket: string = 'NAME', asked?: unknown): string {
  * Returns advice for a name that asks for N or for a consistency level, where suggesting the nearest valid name would
  * mislead. Returns null for other names.
  */
-export function adviceOnQuorums(name: string): string | null {
+export function adviceOnQuorums(name: string, value: unknown, place: QuorumPlace): string | null {
   if (N_NAMES.has(letters(name))) return adviceOnN()
-  return QUORUM_NAME.test(letters(name)) ? CONSISTENCY_ADVICE : null
+  const text = typeof value === 'object' ? '' : `${value as string}`
+  const isMisspelled = /^[rw]$/.test(quorumWordsOf(name))
+  return !isMisspelled && asksForQuorum(name, text) ? adviceOnConsistency(name, text, place) : null
 }
 
-export function refusalOfUnknownHeader(name: string): Refusal {
-  const advice = adviceOnQuorums(name)
+export function refusalOfUnknownHeader(name: string, value: unknown): Refusal {
+  const advice = adviceOnQuorums(name, value, 'request')
   if (advice !== null)
     return new Refusal('bad-header', `unknown header ${quoted(name)}; ${advice}`, { fields: { header: name } })
   if (CLOCK_HEADERS.includes(name)) {

@@ -7,16 +7,18 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import {
+  adviceOnConsistency,
   asksForQuorum,
-  CONSISTENCY_ADVICE,
   headerMeantBy,
   letters,
   mayAskForQuorum,
+  type QuorumPlace,
   wordsOf,
 } from '../errors/misspellings.ts'
 import { Refusal } from '../errors/problems.ts'
 import type { RequestSchema } from '../errors/schema-mismatch.ts'
 import { headerTitle, quoted } from '../errors/wording.ts'
+import { BOOLEAN } from '../option-values.ts'
 import { HEADER_NAMES, type Option, OPTIONS } from '../options.ts'
 import { isIncidental } from './narrowing.ts'
 
@@ -37,7 +39,8 @@ type RouteNames = Readonly<Record<'headers' | 'parameters' | 'fields', readonly 
 /** What a route takes, and what to send in place of a name that it does not take. */
 interface Vocabulary {
   readonly parameters: readonly string[]
-  readonly takesQuorum: boolean
+  /** Null if the route takes no quorum. */
+  readonly quorumPlace: QuorumPlace | null
   /** Whether `guards/replication-factor.ts` checks `?n=`. */
   readonly checksN: boolean
   /** What to send instead of a parameter that is named like a field of the body, by the `letters` of the name. */
@@ -55,13 +58,13 @@ const OWN_PARAMETERS: ReadonlySet<string> = new Set(
 
 /** The names that imply an option's value, each with that value. For example, `nx` means `If-None-Match: *`. */
 const VALUES: ReadonlyMap<string, string> = new Map([
-  ...['nx', 'ifabsent', 'ifnotexists', 'xx', 'ifexists'].map((word) => [word, '*'] as const),
+  ...['nx', 'ifabsent', 'ifnotexists', 'xx', 'ifexists', 'prevexist'].map((word) => [word, '*'] as const),
   ...['overwrite', 'replace'].map((word) => [word, 'latest'] as const),
 ])
 
 /** Returns the refusal of the query, or else names the parameters that the route will ignore. */
 export function checkParameters(request: FastifyRequest, reply: FastifyReply): Refusal | null {
-  const { parameters, takesQuorum, checksN, formOfField, formOfOption } = vocabularyOf(request)
+  const { parameters, quorumPlace, checksN, formOfField, formOfOption } = vocabularyOf(request)
   const query = request.query as Readonly<Record<string, unknown>>
   const ignored: string[] = []
   for (const parameter in query) {
@@ -71,17 +74,24 @@ export function checkParameters(request: FastifyRequest, reply: FastifyReply): R
       const detail = `the query parameter ${quoted(parameter)} would have no effect; ${advice}`
       return new Refusal('bad-query', detail, { fields: { parameter } })
     }
-    const form = formOfField.get(letters(parameter)) ?? formOfOption.get(wordsOf(parameter))
+    const value = String(query[parameter])
+    const form = formOfField.get(letters(parameter)) ?? formMeantBy(formOfOption, wordsOf(parameter), value)
     if (form !== undefined) return refuse(`send ${form} instead`)
     const isForeign = !OWN_PARAMETERS.has(letters(parameter))
-    if (takesQuorum && isForeign && asksForQuorum(parameter, String(query[parameter])))
-      return refuse(CONSISTENCY_ADVICE)
+    if (quorumPlace !== null && isForeign && asksForQuorum(parameter, value))
+      return refuse(adviceOnConsistency(parameter, value, quorumPlace))
     if (parameter !== '' && !isIncidental(parameter) && !(checksN && letters(parameter) === 'n'))
       ignored.push(parameter)
   }
   if (ignored.length > 0 && request.url.startsWith('/v1/'))
     reply.raw.setHeader(IGNORED_PARAMETERS, ignored.slice(0, IGNORED_NAMES_MAX).map(encodedName).join(', '))
   return null
+}
+
+/** The value can reverse what a name asks for: `overwrite=false` means `nx`. */
+function formMeantBy(forms: Vocabulary['formOfOption'], word: string, value: string): string | undefined {
+  const isReversed = forms.has(word) && VALUES.get(word) === 'latest' && BOOLEAN.parse(value) === false
+  return forms.get(isReversed ? 'nx' : word)
 }
 
 function encodedName(name: string): string {
@@ -134,18 +144,19 @@ export function refusalOfHeaders(request: FastifyRequest): Refusal | null {
 }
 
 function adviceOnHeader(
-  { takesQuorum, formOfOption }: Vocabulary,
+  { quorumPlace, formOfOption }: Vocabulary,
   headers: IncomingHttpHeaders,
   name: string,
   word: string,
 ): string | null {
   const meant = headerMeantBy(name)
   if (meant !== null) return `send ${meant} instead`
-  if (takesQuorum && asksForQuorum(name, String(headers[name]))) return CONSISTENCY_ADVICE
+  const value = String(headers[name])
+  if (quorumPlace !== null && asksForQuorum(name, value)) return adviceOnConsistency(name, value, quorumPlace)
   // A client may send the headers of a response back with a changed value.
   const isCopied = 'quorate-receipt' in headers || (headers['quorate-context'] ?? 'latest') !== 'latest'
   if (name === 'quorate-expires' && isCopied) return null
-  const form = formOfOption.get(word)
+  const form = formMeantBy(formOfOption, word, value)
   return form === undefined ? null : `send ${form} instead`
 }
 
@@ -162,9 +173,10 @@ function vocabularyOf({ method, routeOptions }: FastifyRequest): Vocabulary {
   const onlyInBody = names.fields.filter((field) => !parameters.includes(field))
   // A POST that has no write quorum and needs no admin rights only reads, as that of a change feed does.
   const isWrite = method !== 'GET' && method !== 'HEAD' && (parameters.includes('w') || config.permission === 'admin')
+  const quorumPlace = parameters.includes('sloppy') ? 'request' : 'route-without-sloppy'
   vocabulary = {
     parameters,
-    takesQuorum: parameters.includes('r'),
+    quorumPlace: parameters.includes('r') ? quorumPlace : null,
     checksN: parameters.includes('explain') || parameters.includes('after'),
     formOfField: new Map(onlyInBody.map((field) => [letters(field), `${field} in the body`])),
     formOfOption: isWrite ? formsOfOptions(names) : new Map(),

@@ -44,7 +44,7 @@ export function refusalOfHead({ headers, httpVersionMinor, method, url }: Incomi
   if (url !== undefined && !isDecodable(url))
     return new Refusal('bad-url', 'the query is not valid percent-encoded UTF-8; a literal % is %25')
   const unknown = unknownHeader(headers)
-  if (unknown !== null) return refusalOfUnknownHeader(unknown)
+  if (unknown !== null) return refusalOfUnknownHeader(unknown, headers[unknown])
   if (method !== 'PUT' && method !== 'POST' && method !== 'PATCH') return null
   const coding = headers['content-encoding']
   if (coding !== undefined && !IDENTITY.test(coding)) {
