@@ -18,6 +18,7 @@ const DEFAULTS: Defaults = {
   request: { principal: ANONYMOUS },
   ttlMs: undefined,
   idempotencyKey: undefined,
+  isKeyRenamed: false,
   retryAgeMs: undefined,
   meta: [],
   resolve: undefined,

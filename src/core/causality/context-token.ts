@@ -115,6 +115,13 @@ export function openContext(token: string, bucket: string, key: string, sealer: 
   }
 }
 
+const ANY_SEAL: Sealer = { seal: () => '', verify: () => true }
+
+/** Whether the text is a token of some key of some cluster. Its seal is not checked, so it must not be trusted. */
+export function hasContextForm(text: string): boolean {
+  return openContext(text, '', '', ANY_SEAL) !== null
+}
+
 /** Pads with zeros to a multiple of three bytes, so that the base64url text needs no padding. */
 function encode(context: CausalContext): ByteWriter {
   const writer = new ByteWriter(64)

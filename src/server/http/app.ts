@@ -16,6 +16,7 @@ import { endUnread, keepsAlive } from './connections/connections.ts'
 import { isTemporary, sendRetry, wantsEvents } from './responses/event-stream.ts'
 import { problemOfError, refusalOfRejected } from './errors/failures.ts'
 import { callerOf, IncomingRequest, refusalOnArrival } from './connections/incoming-request.ts'
+import { renameIdempotencyKey } from './requests/idempotency-alias.ts'
 import { isKeyTarget, namesOfTarget, normalTarget, pathOf, WATCH_ROUTE } from './requests/key-target.ts'
 import { answerHalfClosed } from './connections/node-internals.ts'
 import { openApiDocument } from './openapi/openapi.ts'
@@ -272,6 +273,7 @@ function admitRequests(
     if (isOnKeys) {
       if (caller !== undefined) caller.isForService = true
       if (admission.refusesAll(caller?.isOverdue)) return shed(request, reply)
+      renameIdempotencyKey(request.raw.headers)
     }
     const hasQuery = request.url.includes('?') && !request.is404
     const misworded =

@@ -288,6 +288,10 @@ export const OPTIONS = {
   ),
 }
 
+export const IDEMPOTENCY_KEY_ALIAS = 'x-idempotency-key'
+const ABOUT_ALIAS =
+  'Another name of Idempotency-Key, which wins if both are sent. It is ignored where Idempotency-Key would get 400.'
+
 const ALL: readonly Option<unknown>[] = Object.values(OPTIONS)
 
 export const HEADER_NAMES: readonly string[] = ALL.flatMap(({ header }) => header ?? [])
@@ -302,6 +306,7 @@ export function schemasOf(operation: OperationName, place: 'header' | 'parameter
     schemas[name] = type.parameterSchema
       ? parameterOf(type.parameterSchema, description + note)
       : optional(Type.String({ description: description + note, ...pattern }))
+    if (name === OPTIONS.idempotencyKey.header) schemas[IDEMPOTENCY_KEY_ALIAS] = optional(text(ABOUT_ALIAS))
   }
   return schemas
 }

@@ -1,5 +1,7 @@
 // Validates the parts of a request. Each check returns the rejection, or null if the part is valid.
 
+import { hasContextForm } from '../../core/causality/context-token.ts'
+import { readNarrowed } from '../../support/narrowed-context.ts'
 import { LEASE_WRITE_META_NAME } from '../../core/causality/lease-write.ts'
 import { TOUCH_META_NAME } from '../../core/causality/touch.ts'
 import { CONTENT_ENCODING_NAME } from '../../core/causality/content-encoding.ts'
@@ -185,4 +187,9 @@ export function applyDeadline(
     return { ...rejected('deadline-passed', 'the deadline had passed on this node’s clock; nothing was done'), nowMs }
   options.timeoutMs = Math.min(options.timeoutMs, deadlineMs - nowMs)
   return null
+}
+
+/** Whether the text is `latest`, or the context of some key. */
+export function looksLikeContext(text: string): boolean {
+  return text === 'latest' || hasContextForm(readNarrowed(text)?.token ?? text)
 }

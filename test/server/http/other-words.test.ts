@@ -3,6 +3,7 @@
 import { afterAll, expect, test } from 'vitest'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { OPTIONS } from '../../../src/server/http/options.ts'
+import { narrowedContexts } from '../../../src/support/narrowed-context.ts'
 import { startCluster } from './in-memory-node.ts'
 
 interface Schema {
@@ -316,4 +317,25 @@ test('every route under /v1 names the parameters that it ignores, whatever its s
   expect(await ignoredBy(`${KEY}?${'%F0%9F%98%80'.repeat(100)}`)).toBe('%F0%9F%98%80'.repeat(10))
   const sentBack = await app.inject({ method: 'PUT', url: KEY, headers: { 'ignored-parameters': 'a' } })
   expect(sentBack.statusCode).toBe(204)
+})
+
+test.each(['Context', 'X-Context'])('a write refuses the header %s only with a value of ours', async (name) => {
+  const url = `/v1/kv/words/${name}`
+  const context = String((await app.inject({ method: 'PUT', url })).headers['quorate-context'])
+  const [narrowed] = narrowedContexts(context, [['a'], ['b']])
+  const ops = [{ op: 'put', bucket: 'words', key: name, text: 'v' }]
+  const writes = [
+    { method: 'PUT', url },
+    { method: 'DELETE', url },
+    { method: 'POST', url: '/v1/batch', payload: { ops } },
+  ] as const
+  for (const write of writes) {
+    for (const value of ['latest', context, narrowed!]) {
+      const detail = expect.stringContaining('send the header Quorate-Context instead') as string
+      expect((await app.inject({ ...write, headers: { [name]: value } })).json()).toMatchObject({ status: 400, detail })
+      expect((await app.inject({ url, headers: { [name]: value } })).statusCode).not.toBe(400)
+    }
+    for (const value of ['', 'checkout', 'A'.repeat(context.length), btoa('{"tenant":"a","user":"bcd"}')])
+      expect((await app.inject({ ...write, headers: { [name]: value } })).statusCode).toBeLessThan(300)
+  }
 })

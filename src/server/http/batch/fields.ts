@@ -24,6 +24,8 @@ export interface Defaults {
   readonly request: Omit<KeyRequest, 'bucket' | 'key'>
   readonly ttlMs: number | null | undefined
   readonly idempotencyKey: string | undefined
+  /** Whether `idempotencyKey` came under its other name, which a write with a lease token ignores. */
+  readonly isKeyRenamed: boolean
   readonly retryAgeMs: number | undefined
   readonly meta: Content['meta']
   readonly resolve: 'newest' | undefined
@@ -134,7 +136,9 @@ function entityTags(name: string, value: unknown): string | undefined {
 export function readWrite(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): DeleteRequest {
   const request = readKeyRequest(fields, defaults)
   request.precondition = readPrecondition(conditions)
-  request.idempotencyKey = optionalToken('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
+  const ignoresKey = defaults.isKeyRenamed && (fields['leaseToken'] ?? null) !== null
+  request.idempotencyKey =
+    optionalToken('idempotencyKey', fields['idempotencyKey']) ?? (ignoresKey ? undefined : defaults.idempotencyKey)
   request.retryAgeMs = readField(OPTIONS.retryAge, fields['retryAge']) ?? defaults.retryAgeMs
   request.hedgeGeneration = readField(OPTIONS.hedgeGeneration, fields['hedgeGeneration'])
   request.fence = readField(OPTIONS.fence, fields['fence'])

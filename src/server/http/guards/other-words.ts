@@ -6,6 +6,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { looksLikeContext } from '../../service/checks.ts'
 import {
   adviceOnConsistency,
   asksForQuorum,
@@ -118,6 +119,8 @@ const STANDARD_WORDS: ReadonlySet<string> = new Set(
 const SYNONYM_WORDS: ReadonlySet<string> = new Set(
   ALL_OPTIONS.flatMap(({ synonyms = [] }) => synonyms.map(wordsOf)).filter((word) => !STANDARD_WORDS.has(word)),
 ).add('ttl')
+/** Applications and proxies use these names for other things too, so the value decides. */
+const CONTEXT_NAMES: readonly string[] = ['context', 'x-context']
 
 /**
  * Refuses a header that asks for an option under a name that the route would ignore. It is for the routes of keys,
@@ -129,7 +132,8 @@ export function refusalOfHeaders(request: FastifyRequest): Refusal | null {
     if (harmless.has(name)) continue
     const word = name === 'quorate-expires' ? 'ttl' : wordsOf(name.replace(/^x[-_](?:riak[-_])?/, ''))
     const isOurs = name.startsWith('quorate-') && name !== 'quorate-expires'
-    if (isOurs || !(SYNONYM_WORDS.has(word) || mayAskForQuorum(name) || headerMeantBy(name) !== null)) {
+    const isSynonym = SYNONYM_WORDS.has(word) || CONTEXT_NAMES.includes(name)
+    if (isOurs || !(isSynonym || mayAskForQuorum(name) || headerMeantBy(name) !== null)) {
       if (harmless.size >= HARMLESS_MAX) harmless.clear()
       if (name.length <= HARMLESS_CHARS_MAX) harmless.add(name)
       continue
@@ -153,6 +157,7 @@ function adviceOnHeader(
   if (meant !== null) return `send ${meant} instead`
   const value = String(headers[name])
   if (quorumPlace !== null && asksForQuorum(name, value)) return adviceOnConsistency(name, value, quorumPlace)
+  if (CONTEXT_NAMES.includes(name) && !looksLikeContext(value)) return null
   // A client may send the headers of a response back with a changed value.
   const isCopied = 'quorate-receipt' in headers || (headers['quorate-context'] ?? 'latest') !== 'latest'
   if (name === 'quorate-expires' && isCopied) return null

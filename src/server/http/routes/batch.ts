@@ -5,7 +5,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { LatencyRecorder } from '../../../support/telemetry/latency.ts'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
-import { type Defaults, readDefaultConditions } from '../batch/fields.ts'
+import { type Defaults, type ParsedRequest, readDefaultConditions } from '../batch/fields.ts'
 import { type Format, requestFormat, responseFormat } from '../batch/formats.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX, TIMED_BATCH_MAX } from '../batch/limits.ts'
 import { type Entry, type Overrides, parseBatch, type SharedRead, type ValidEntry } from '../batch/operations.ts'
@@ -22,6 +22,7 @@ import { type Decoder, heapBytesOf } from '../requests/decoder.ts'
 import { bodyBudgetExhausted, throwIfRejected } from '../errors/failures.ts'
 import { arrivedBeforeDrain, callerOf } from '../connections/incoming-request.ts'
 import { sendKeyResponse } from '../responses/key-responses.ts'
+import { hasRenamedKey } from '../requests/idempotency-alias.ts'
 import { OPTIONS } from '../options.ts'
 import { type Problem, Refusal } from '../errors/problems.ts'
 import { refuseOtherN } from '../guards/replication-factor.ts'
@@ -133,7 +134,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       else chain.push(index)
     })
     for (const chain of request.raw.headers['idempotency-key'] === undefined ? [] : chains.values()) {
-      const writes = chain.map((index) => entries[index]).filter(isValidWrite)
+      const writes = chain.map((index) => entries[index]).filter(isWriteWithKey)
       const bucket = writes[1]?.operation.request.bucket
       if (bucket === undefined) continue
       const conflict = service.admit(bucket, undefined, true) ? null : node.getBucket(bucket).settings.conflict
@@ -186,8 +187,10 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
   )
 }
 
-function isValidWrite(entry: Entry | undefined): entry is ValidEntry {
-  return entry !== undefined && entry.operation !== null && entry.kind.isWrite
+function isWriteWithKey(entry: Entry | undefined): entry is ValidEntry {
+  if (entry === undefined || entry.operation === null || !entry.kind.isWrite) return false
+  const request: ParsedRequest = entry.operation.request
+  return request.idempotencyKey !== undefined
 }
 
 /** Makes the routes of `app` read their bodies as bytes, within the budget. */
@@ -227,6 +230,7 @@ export function readDefaults(request: FastifyRequest<BatchRoute>, limits: Defaul
     request: readCommonOptions(request),
     ttlMs: readOption(OPTIONS.ttl, headers, query),
     idempotencyKey: readOption(OPTIONS.idempotencyKey, headers),
+    isKeyRenamed: hasRenamedKey(headers),
     retryAgeMs: readOption(OPTIONS.retryAge, headers),
     meta: readMeta(headers),
     leaseMs: readOption(OPTIONS.lease, headers),
