@@ -25,6 +25,7 @@ import { isBrowserAtRoot, redirect } from './pages/routes.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './responses/refused-requests.ts'
 import { type Problem, PROBLEMS, Refusal, sendProblem } from './errors/problems.ts'
 import { answerConnect, answerParserError } from './connections/raw-errors.ts'
+import { SlicedResponse } from './connections/sliced-response.ts'
 import { refusalOfCluster } from './guards/request-head.ts'
 import { BATCH_ROUTE } from './routes/batch.ts'
 import { CHANGES_PATH, CHANGES_ROUTE } from './routes/changes.ts'
@@ -150,6 +151,7 @@ function createFastify(parts: AppParts, { answerError }: ErrorResponders): Fasti
     },
     http: {
       IncomingMessage: IncomingRequest,
+      ServerResponse: SlicedResponse,
       maxHeaderSize: limits.headerBytesMax,
       headersTimeout: limits.headersTimeoutMs,
       connectionsCheckingInterval: Math.min(1000, limits.headersTimeoutMs),

@@ -4,6 +4,9 @@
 // the parser has no input left, so a client that sends too fast, or does not read, is held back by TCP flow control.
 
 import type { Socket } from 'node:net'
+import type { Writable } from 'node:stream'
+import { TLSSocket } from 'node:tls'
+import { slicedWriter } from '../../support/sliced-writes.ts'
 import { type Admission, OVERLOADED } from '../service/admission.ts'
 import type { QueuedReader } from '../service/read-queue.ts'
 import type { Caller } from '../service/requests.ts'
@@ -77,6 +80,8 @@ export class Connection implements Caller, QueuedReader {
   /** Resolves once the last reply has been handed to the operating system, or the connection is broken. */
   readonly finished: Promise<void>
   readonly #socket: Socket
+  /** Takes the replies: the socket itself, or over TLS a stream in front of it. */
+  readonly #output: Writable
   readonly #shared: Shared
   readonly #hooks: ConnectionHooks
   readonly #parser: Parser
@@ -120,6 +125,7 @@ export class Connection implements Caller, QueuedReader {
 
   constructor(id: number, socket: Socket, shared: Shared, hooks: ConnectionHooks) {
     this.#socket = socket
+    this.#output = socket instanceof TLSSocket ? slicedWriter(socket) : socket
     this.#shared = shared
     this.#hooks = hooks
     this.#parser = new Parser(shared.limits.valueBytesMax)
@@ -152,7 +158,7 @@ export class Connection implements Caller, QueuedReader {
     })
     socket.setTimeout(shared.limits.stalledMs).on('timeout', () => {
       const awaitsClient = this.#running === 0 && (this.#parser.isInsideCommand || !this.#session.isAuthenticated)
-      if (socket.writableLength > 0 || awaitsClient) this.destroy()
+      if (this.#output.writableLength > 0 || awaitsClient) this.destroy()
     })
   }
 
@@ -205,7 +211,7 @@ export class Connection implements Caller, QueuedReader {
 
   #advance(): void {
     const socket = this.#socket
-    if (socket.destroyed || socket.writableEnded) return
+    if (socket.destroyed || this.#output.writableEnded) return
     do {
       this.#startCommands()
       this.#queues.flush()
@@ -215,7 +221,7 @@ export class Connection implements Caller, QueuedReader {
     if (hasInput) socket.pause()
     else socket.resume()
     if (this.#state !== 'open' && !hasInput && this.#slots.length === 0)
-      socket.end(() => setTimeout(() => socket.destroy(), LINGER_MS).unref())
+      this.#output.end(() => setTimeout(() => socket.destroy(), LINGER_MS).unref())
     this.#report()
     this.#costlyWork.resume()
   }
@@ -226,7 +232,7 @@ export class Connection implements Caller, QueuedReader {
    */
   #hasRoomFor(slot: Slot): boolean {
     if (this.#unsentBytes < WINDOW_BYTES || this.presence === 'gone') return true
-    return slot === this.#slots[0] && this.#socket.writableLength === 0
+    return slot === this.#slots[0] && this.#output.writableLength === 0
   }
 
   #startCommands(): void {
@@ -419,7 +425,7 @@ export class Connection implements Caller, QueuedReader {
     for (const { operations } of ready) this.#window -= operations
     this.#bytes += WRITE_OVERHEAD_BYTES
     const charged = ready.reduce((sum, slot) => sum + sizeOf(slot), WRITE_OVERHEAD_BYTES)
-    writeReplies(this.#socket, ready, () => {
+    writeReplies(this.#output, ready, () => {
       this.#bytes -= charged
       this.#unsentBytes -= charged - WRITE_OVERHEAD_BYTES
       const isIdle = this.#state === 'open' && this.#waiting === null && !this.#parser.hasUnreadInput

@@ -2,16 +2,18 @@
 
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
-import { type AddressInfo, createServer, type Server, Socket } from 'node:net'
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import type { Writable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import { connect, type TLSSocket } from 'node:tls'
+import { connect, TLSSocket } from 'node:tls'
 import fc from 'fast-check'
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
 import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
-import { TLS_SLICE_BYTES } from '../../../src/server/http/connections/sliced-writes.ts'
 import { terminateTls } from '../../../src/server/http/connections/tls-termination.ts'
 import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
+import type { HttpLimits } from '../../../src/server/http/limits.ts'
 import { createHttpServer } from '../../../src/server/http/server.ts'
+import { slicedWriter, TLS_SLICE_BYTES } from '../../../src/support/sliced-writes.ts'
 import { createRespServer } from '../../../src/server/resp/server.ts'
 import { AccessControl } from '../../../src/server/service/access-control.ts'
 import { Admission } from '../../../src/server/service/admission.ts'
@@ -20,6 +22,8 @@ import { recordingLogger } from '../../helpers/recording-logger.ts'
 import { startNode } from './in-memory-node.ts'
 
 const MIB = 2 ** 20
+/** More than the kernel buffers for a client that does not read. */
+const HUGE_BYTES = 12 * MIB
 
 const authority = await newAuthority()
 const { cert, key } = await issue(authority)
@@ -27,7 +31,7 @@ const certificate = { cert: Buffer.from(cert), key: Buffer.from(key), leaf: new 
 const tls = { certificate: () => certificate, allowsPlainHttp: false }
 const terminate = (server: Server) => terminateTls(server, tls, 20_000)
 
-const node = await startNode({}, afterAll)
+const node = await startNode({ limits: { valueBytesMax: HUGE_BYTES } }, afterAll)
 await node.putBucket('redis-0', { conflict: 'lww' })
 const put = (bucket: string, name: string, bytes: number) => {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(bytes, 'x') }
@@ -35,6 +39,7 @@ const put = (bucket: string, name: string, bytes: number) => {
 }
 await Promise.all([put('redis-0', 'large', MIB), put('redis-0', 'small', 4096)])
 await Promise.all([put('b', 'siblings', MIB / 2), put('b', 'siblings', MIB / 2 + 1)])
+await put('b', 'huge', HUGE_BYTES)
 
 const http = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, tls })
 const redis = await createRespServer({
@@ -50,20 +55,15 @@ function open(port: number): TLSSocket {
   return socket
 }
 
-/** Records the size of each write that reaches Node's encryption, which keeps a buffer as large as the largest. */
+/** Records how many bytes a socket holds with each write. Node encrypts at most that much at once. */
 function recordWrites(): number[] {
   const sizes: number[] = []
-  const writev = Socket.prototype._writev!
-  const spies = [
-    vi.spyOn(Socket.prototype, '_writev').mockImplementation(function (this: Socket, writes, done) {
-      sizes.push(writes.reduce((sum, { chunk, encoding }) => sum + Buffer.byteLength(chunk as Buffer, encoding), 0))
-      writev.call(this, writes, done)
-    }),
-    vi.spyOn(Socket.prototype, '_write').mockImplementation(function (this: Socket, chunk: Buffer, encoding, done) {
-      Socket.prototype._writev!.call(this, [{ chunk, encoding }], done)
-    }),
-  ]
-  onTestFinished(() => spies.forEach((spy) => spy.mockRestore()))
+  const { write } = TLSSocket.prototype as { write: (...args: unknown[]) => boolean }
+  const spy = vi.spyOn(TLSSocket.prototype, 'write').mockImplementation(function (this: Socket, ...args) {
+    sizes.push(this.writableLength + args[0].length)
+    return write.apply(this, args)
+  })
+  onTestFinished(() => spy.mockRestore())
   return sizes
 }
 
@@ -85,11 +85,51 @@ test.each([
   let bytes = 0
   await new Promise((read) => socket.on('data', ({ length }) => (bytes += length) >= MIB && read(0)).write(request))
   expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(MIB)
-  expect(Math.max(...sizes)).toBeLessThanOrEqual(TLS_SLICE_BYTES)
+  // An event stream has its own slices of 64 KiB, which HTTP frames as chunks.
+  expect(Math.max(...sizes)).toBeLessThan(65 * 1024)
 })
 
-/** Returns a function that opens a connection, and resolves with both of its ends. */
-async function listen(): Promise<() => Promise<{ client: TLSSocket; socket: Socket }>> {
+test.each([
+  ['HTTP', http, get('/v1/kv/redis-0/large').repeat(2) + get('/v1/kv/redis-0/small')],
+  ['Redis', redis, 'GET large\r\nGET large\r\nGET small\r\n'],
+])('a client of the %s port that closes its sending side gets all its responses', async (_what, { port }, request) => {
+  const received = (await buffer(open(port).end(request))).toString()
+  expect(received.match(/x{100,}/g)?.map(({ length }) => length)).toEqual([MIB, MIB, 4096])
+})
+
+/** Starts a server of its own, and leaves it in the middle of a response. */
+async function stalledResponse(limits: Partial<HttpLimits>) {
+  const server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, tls, limits })
+  onTestFinished(() => server.close(0))
+  const socket = open(server.port)
+  socket.write(get('/v1/kv/b/huge'))
+  await once(socket, 'readable')
+  return { server, socket }
+}
+
+test('a server that drains sends the rest of a response', async () => {
+  const { server, socket } = await stalledResponse({})
+  const [received, hasDrained] = await Promise.all([buffer(socket), server.finish(20_000)])
+  expect([received.length - received.indexOf('\r\n\r\n') - 4, hasDrained]).toEqual([HUGE_BYTES, true])
+})
+
+test('a client that stops reading is disconnected', async () => {
+  const { server, socket } = await stalledResponse({ unreadMs: 200 })
+  expect(await server.finish(20_000)).toBe(true)
+  expect((await buffer(socket)).length).toBeLessThan(HUGE_BYTES)
+})
+
+test('a response keeps its room in the budget until its client leaves', async () => {
+  const { server, socket } = await stalledResponse({ responseBytesMax: HUGE_BYTES + MIB / 2 })
+  const statusLine = async () =>
+    (await buffer(open(server.port).end(get('/v1/kv/redis-0/large')))).toString('latin1', 0, 12)
+  expect(await statusLine()).toBe('HTTP/1.1 429')
+  socket.destroy()
+  await expect.poll(statusLine).toBe('HTTP/1.1 200')
+})
+
+/** Returns a function that opens a connection, and resolves with both of its ends and a writer for the server's. */
+async function listen(): Promise<() => Promise<{ client: TLSSocket; socket: Socket; writer: Writable }>> {
   const server = createServer({ allowHalfOpen: true }, (socket) => void server.emit('secured', socket))
   terminate(server)
   onTestFinished(() => void server.close())
@@ -97,7 +137,7 @@ async function listen(): Promise<() => Promise<{ client: TLSSocket; socket: Sock
   return async () => {
     const client = open((server.address() as AddressInfo).port)
     const [socket] = (await once(server, 'secured')) as [Socket]
-    return { client, socket: socket.on('error', () => {}).resume() }
+    return { client, socket: socket.on('error', () => {}).resume(), writer: slicedWriter(socket) }
   }
 }
 
@@ -113,16 +153,16 @@ test('any writes arrive in order, even at a client that has closed its sending s
     maxLength: 6,
   })
   const property = fc.asyncProperty(writes, fc.boolean(), async (all, isCorked) => {
-    const { client, socket } = await accept()
+    const { client, writer } = await accept()
     client.end()
     const written: number[] = []
-    if (isCorked) socket.cork()
+    if (isCorked) writer.cork()
     const sent = all.map(({ length: chars, encoding }, at) => {
       const text = ''.padEnd(chars, `é${at}abcde`)
-      socket.write(encoding ? text : Buffer.from(text), encoding, () => written.push(at))
+      writer.write(encoding ? text : Buffer.from(text), encoding ?? 'utf8', () => written.push(at))
       return Buffer.from(text, encoding)
     })
-    const [received] = await Promise.all([buffer(client), once(socket.end(), 'finish')])
+    const [received] = await Promise.all([buffer(client), once(writer.end(), 'finish')])
     expect(received.equals(Buffer.concat(sent))).toBe(true)
     expect(written).toEqual([...all.keys()])
   })
@@ -131,10 +171,10 @@ test('any writes arrive in order, even at a client that has closed its sending s
 })
 
 test('a write counts as unsent while its client does not read, and ends when the client leaves', async () => {
-  const { client, socket } = await (await listen())()
-  const ended = new Promise((done) => socket.write(Buffer.alloc(64 * MIB), done))
+  const { client, socket, writer } = await (await listen())()
+  const ended = new Promise((done) => writer.write(Buffer.alloc(64 * MIB), done))
   await once(client, 'readable')
-  expect(socket.writableLength).toBe(64 * MIB)
+  expect(writer.writableLength).toBe(64 * MIB)
   client.destroy()
   await ended
   await expect.poll(() => socket.destroyed).toBe(true)

@@ -9,7 +9,6 @@
 import type { X509Certificate } from 'node:crypto'
 import type { Server, Socket } from 'node:net'
 import { createServer } from 'node:tls'
-import { sliceWrites } from './sliced-writes.ts'
 
 export interface ServerCertificate {
   readonly cert: Buffer
@@ -41,10 +40,7 @@ export function terminateTls(server: Server, { certificate }: TlsOptions, timeou
   let current = certificate()
   const tls = createServer(
     { ...contextOf(current), ALPNProtocols: ['http/1.1', 'http/1.0'], handshakeTimeout: timeoutMs },
-    (socket) => {
-      sliceWrites(socket)
-      serve(socket)
-    },
+    serve,
   )
   tls.on('tlsClientError', (_error, socket) => socket.destroy())
   const handshake = (socket: Socket): void => {
