@@ -89,7 +89,7 @@ export async function registerRoutes(
   })
   await app.register(function snapshots(scope, _options, done) {
     takeJson(scope, SNAPSHOT_BODY_BYTES_MAX)
-    snapshotRoutes(scope, service)
+    snapshotRoutes(scope, node, service)
     done()
   })
   await app.register(function general(scope, _options, done) {

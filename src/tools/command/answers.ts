@@ -7,6 +7,7 @@ import {
   type HttpResponse,
   PROBLEM_TYPE_PREFIX,
 } from '../../clients/client/transport/http.ts'
+import { withoutLowerQuorum } from '../../clients/client/session/advice.ts'
 import { shellWord } from '../../support/shell-word.ts'
 import type { NodeResponse } from '../../clients/client/api/types.ts'
 import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from '../../clients/client/errors/wrong-port.ts'
@@ -60,14 +61,17 @@ export function expectSuccess(answer: Answer, json = false): void {
   if (answer.status >= 400 || !isFromNode(answer)) throw failure(answer, json)
 }
 
-/** Builds the error that ends a command after an unsuccessful or unrecognized response. */
-export function failure(answer: Answer, json = false): CommandError {
+/**
+ * Builds the error that ends a command after an unsuccessful or unrecognized response. `takesQuorums` says whether the
+ * command has options for a lower quorum.
+ */
+export function failure(answer: Answer, json = false, takesQuorums = true): CommandError {
   const body = jsonBody(answer)
   const problem = jsonObject(body)
   const code = textAt(problem, 'code')
   if (code === null || !isFromNode(answer)) return new CommandError(foreignAnswer(answer))
   return new CommandError(
-    describe(answer, problem, code),
+    describe(answer, problem, code, takesQuorums),
     exitStatus(answer.status, code),
     json ? body : undefined,
     code,
@@ -81,10 +85,11 @@ function exitStatus(status: number, code: string): number {
   return status === 400 || code === 'key-too-long' ? EXIT.usage : EXIT.failed
 }
 
-function describe(answer: Answer, problem: JsonObject, code: string): string {
+function describe(answer: Answer, problem: JsonObject, code: string, takesQuorums: boolean): string {
   const title = textAt(problem, 'title') ?? code
   const lines = [`${title} (${answer.status} ${code})`]
-  const detail = textAt(problem, 'detail')
+  const given = textAt(problem, 'detail')
+  const detail = given === null || takesQuorums ? given : withoutLowerQuorum(given)
   if (detail !== null && detail !== title) lines.push(`  ${detail}`)
   for (const replica of objectsAt(problem, 'replicas')) {
     lines.push(`  ${textAt(replica, 'node') ?? '?'}: ${textAt(replica, 'answer') ?? '?'}`)

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest'
 import { emptyReceipt } from '../../../src/dynamo/coordinator/plan.ts'
 import { problemOfBucket, problemOfFailure } from '../../../src/server/http/errors/failures.ts'
+import { problemOfNoSnapshot } from '../../../src/server/http/errors/snapshot-failures.ts'
 import { errorOf } from '../../../src/server/resp/failures.ts'
 
 function failureOf(acknowledged: number, ...answers: string[]) {
@@ -31,9 +32,12 @@ test.each([
     expect(message).toContain(`the write needs 2 of 3 primary replicas, ${cause}`)
 })
 
-test('a change of a bucket tells a dead member from one that is rebuilding, and waits for the dead one', () => {
+test('a refusal tells a dead member from one that is rebuilding, and waits for the dead one', () => {
   const refusal = { type: 'no-cover', members: ['a', 'b'], rebuilding: ['b'] } as const
   const faults = 'but a is unreachable, and b is still rebuilding its data'
   expect(problemOfBucket(refusal).detail).toContain(`${faults}. Repeat the request when a is back`)
+  expect(problemOfNoSnapshot({ type: 'no-snapshot', obstacle: 'rebuilding', members: ['b'] }, ['a']).detail).toContain(
+    faults,
+  )
   expect(errorOf(refusal).message).toMatch(new RegExp(`^TRYAGAIN .* ${faults}; nothing was written$`))
 })

@@ -21,6 +21,13 @@ const SIBLINGS: Reply = {
   body: { siblings: ['v1', 'v2'].map((version) => ({ version, text: version })) },
 }
 
+it('advises a lower quorum only to a command that has -r', async () => {
+  reply = () =>
+    problem(503, 'quorum-not-met', { detail: 'b is unreachable. It would work now with the header Quorate-R: 1' })
+  expect((await cli('get', 'b', 'k')).stderr).toContain('Quorate-R is -r')
+  expect((await cli('keys', 'b')).stderr).toMatch(/b is unreachable\n$/)
+})
+
 describe('get', () => {
   it('prints the bytes and nothing else to standard output', async () => {
     reply = () => ({ status: 200, headers: { 'quorate-context': 'Abc', 'quorate-receipt': RECEIPT }, body: 'tea' })

@@ -75,9 +75,9 @@ export function inClientTerms({ code, message, problem }: Failure): string {
   return NAMES.reduce((text, [node, client]) => text.replace(node, client), worded)
 }
 
-/** For a caller that cannot pass `r` or `w`. */
+/** For a caller that cannot pass `r`, `w` or `salvage`. */
 export function withoutLowerQuorum(message: string): string {
-  return message.replace(/\. It would work now with .*$/, '')
+  return message.replace(/\. (?:It would work now with|With \?salvage=true) .*$/, '')
 }
 
 /** Marks the options of a bucket handle that an adapter uses. An adapter's user cannot pass options to its calls. */

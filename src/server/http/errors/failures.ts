@@ -354,7 +354,10 @@ export function problemOfBucket(
     case 'contradictory':
       return { code: 'bad-body', detail: outcome.detail }
     case 'members-unreachable':
-      return membersUnreachable(whyMembersMissing('the request needs more members', outcome), outcome.members)
+      return membersUnreachable(
+        whyMembersMissing('the request needs answers from other members', outcome),
+        outcome.members,
+      )
     case 'no-cover':
       return membersUnreachable(whyMembersMissing(NEEDS_COVER, outcome), outcome.members)
     case 'contended':

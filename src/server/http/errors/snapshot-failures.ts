@@ -4,7 +4,7 @@ import type { ReplicaCondition } from '../../../core/quorum/replica-condition.ts
 import type { SnapshotFailure } from '../../../dynamo/coordinator/operations.ts'
 import type { EndCause } from '../../../support/protocol/snapshot-messages.ts'
 import type { NoSnapshot } from '../../node/api.ts'
-import { faultsOf, whyMembersMissing } from '../../service/shortfall.ts'
+import { conditionsOf, faultsOf, whyMembersMissing } from '../../service/shortfall.ts'
 import type { TakeResult } from '../../service/snapshots.ts'
 import type { Problem } from './problems.ts'
 import { quoted } from './wording.ts'
@@ -39,12 +39,11 @@ const END_CAUSES: Readonly<Record<EndCause, (member: string) => string>> = {
   generation: () => 'one of its buckets was cleared or deleted',
 }
 
-export function problemOfNoSnapshot({ obstacle, members }: NoSnapshot): Problem {
-  const condition = CONDITIONS[obstacle] ?? 'up'
-  const faults = faultsOf(
-    members.map((node) => ({ node, condition })),
-    true,
-  )
+/** The obstacle names only the members with one kind of fault, so the detail adds those that are `unreachable`. */
+export function problemOfNoSnapshot({ obstacle, members }: NoSnapshot, unreachable: readonly string[]): Problem {
+  const condition = CONDITIONS[obstacle]
+  const others = conditionsOf({ members: unreachable.filter((node) => !members.includes(node)) })
+  const faults = condition ? faultsOf([...others, ...members.map((node) => ({ node, condition }))], true) : ''
   const cause = obstacle === 'upgrade-required' ? `: ${members.join(', ')}` : faults && `, but ${faults}`
   return { code: 'no-snapshot', detail: OBSTACLES[obstacle] + cause, fields: { obstacle, members }, headers: RETRY }
 }

@@ -3,6 +3,7 @@
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import { only, type Shape, text } from '../../../support/schemas/parts.ts'
+import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { SNAPSHOT_BUCKETS_MAX } from '../../service/limits.ts'
 import { jsonDoc } from '../openapi/docs.ts'
@@ -29,7 +30,8 @@ const SnapshotJson = Type.Object({
 })
 const SnapshotPath = Type.Object({ id: text('The id of the snapshot.') })
 
-export function snapshotRoutes(app: FastifyInstance, service: KvService): void {
+export function snapshotRoutes(app: FastifyInstance, node: NodeApi, service: KvService): void {
+  const unreachable = (): string[] => node.status.peers().flatMap(({ name, reachable }) => (reachable ? [] : name))
   const route = jsonRoutes(app, 'buckets')
   route<{ Body: Shape<typeof TakeJson> }>('POST', SNAPSHOTS_PATH, {
     permission: 'authenticated',
@@ -44,7 +46,7 @@ export function snapshotRoutes(app: FastifyInstance, service: KvService): void {
       const result = await service.snapshots.take({ principal, buckets: body.buckets })
       if (result.type === 'rejected') throw refusalOfRejected(result)
       if (result.type === 'wrong-bucket-mode') return sendProblem(reply, problemOfOtherMode(result))
-      if (result.type === 'no-snapshot') return sendProblem(reply, problemOfNoSnapshot(result))
+      if (result.type === 'no-snapshot') return sendProblem(reply, problemOfNoSnapshot(result, unreachable()))
       return { id: result.id, takenAt: new Date(result.takenAtMs).toISOString() }
     },
   })

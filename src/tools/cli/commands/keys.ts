@@ -1,7 +1,7 @@
 // `quorate keys`: prints the keys of a bucket, one per line. Only one page is in memory at a time.
 
 import type { Command } from 'commander'
-import { expectJson } from '../../command/answers.ts'
+import { expectJson, failure } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { flagAt, textAt, textsAt } from '../../command/json-object.ts'
 import { counted, quote, quoteIfNeeded } from '../../command/text.ts'
@@ -52,6 +52,7 @@ export function register(command: Command, io: CommandIo): void {
           const answer = await node.ask('GET', path, { query })
           if (answer.status !== 200 && count > 0 && !flags.quiet)
             printStatus(io, `${counted(count, 'key')} so far; resume with --cursor ${cursor ?? ''}`)
+          if (answer.status === 503) throw failure(answer, json, false)
           const page = expectJson(answer, 'keys', json)
           const keys = textsAt(page, 'keys')
           if (!isInOrder(keys)) throw new CommandError(ORDER_IGNORED)
