@@ -185,6 +185,25 @@ describe.each(['alone', 'in a batch'])('a call %s', { timeout: 60_000 }, (mode) 
     expect(await via(() => words.get('words'))).toBe('c+ab')
   })
 
+  test('a delete or removal under the entry of a missing key spares what was written since', async () => {
+    const json = db.bucket(name)
+    const { context } = await via(() => json.getEntry('late'))
+    await via(() => json.set('late', 1))
+    expect([context, await via(() => json.delete('late', { context }))]).toEqual([null, false])
+    const entry = await via(() => json.getEntry('late'))
+    expect([entry.value, await via(() => json.delete('late', { context: entry.context }))]).toEqual([1, true])
+
+    const sets = await db.sets(`${name}-late-sets`)
+    await via(() => sets.add('late', ['a']))
+    expect(await via(() => sets.remove('late', ['a'], { context }))).toMatchObject({ context: null })
+    expect(await via(() => sets.get('late'))).toEqual(['a'])
+
+    const maps = await db.maps<{ a: number }>(`${name}-late-maps`)
+    await via(() => maps.setFields('late', { a: 1 }))
+    await via(() => maps.removeFields('late', ['a'], { context }))
+    expect(await via(() => maps.get('late'))).toEqual({ a: 1 })
+  })
+
   test('reads siblings that are too large for one response', async () => {
     const large = db.bucket(name, { codec: 'bytes' })
     for (const fill of [1, 2, 3]) await large.set('large', Buffer.alloc(700_000, fill), { context: null })

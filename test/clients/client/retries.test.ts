@@ -275,7 +275,7 @@ describe('errors', () => {
     ['cannot represent a Map', (bucket) => bucket.set('k', { lines: new Map([[1, 2]]) })],
     ['BigInt', (bucket) => bucket.setMany({ fine: 1, k: 1n })],
     ['an array of keys', (bucket) => bucket.getMany('key')],
-    ['context must be a string', (bucket) => bucket.delete('k', { context: null as never })],
+    ['context must be a string', (bucket) => bucket.delete('k', { context: '' })],
   ])('a bad argument is refused before anything is sent: %s', async (message, call) => {
     const node = await stubNode('reset')
     await expect(call(bucketAt(node))).rejects.toMatchObject({

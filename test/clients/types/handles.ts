@@ -55,6 +55,15 @@ export const narrowed: [AtomicBucket<User>, LwwBucket<User>] = [bucket, bucket]
 // @ts-expect-error An `lww` handle does not pass for an atomic one.
 export const mistaken: AtomicBucket<User> = lww
 
+// Each option takes the context or the entity tag of an entry as it is.
+const { context, etag: tag } = await siblings.getEntry('k')
+await siblings.get('k', { context })
+await siblings.set('k', alice, { context, ifMatch: tag })
+await siblings.delete('k', { context, ifMatch: tag })
+await sets.remove('k', ['a'], { context })
+await maps.removeFields('k', ['name'], { context })
+siblings.watch('k', { after: tag })
+
 // Options that have no effect in a mode are refused.
 await siblings.set('k', alice, { context: null, w: 'all' })
 await atomic.set('k', alice, { ifNoneMatch: '*', ttl: '1h', idempotencyKey: 'once' })

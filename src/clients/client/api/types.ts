@@ -100,8 +100,8 @@ export type TransactionSetOptions = Omit<UpdateOptions, keyof CallOptions | 'kee
 export type TransactionIncrementOptions = Pick<ValueOptions, 'ttl' | 'expiresAt'>
 
 export interface RemoveOptions extends ChangeOptions {
-  /** Removes only what the read that returned this context saw. Default: what is stored now. */
-  readonly context?: string | undefined
+  /** Removes only what the read that returned this context saw, and nothing if it is null. Default: what is stored now. */
+  readonly context?: string | null | undefined
 }
 
 /**
@@ -138,8 +138,11 @@ export interface SetOptions extends ValueOptions {
 export type SetEntry<T, Options = SetOptions> = readonly [key: string, value: T, options?: Options]
 
 export interface DeleteOptions extends CallOptions {
-  /** Delete only what this context covers. Without this option, the call deletes whatever is stored. */
-  readonly context?: string | undefined
+  /**
+   * Delete only what this context covers. Null covers nothing, so the call returns false without a request. Without
+   * this option, the call deletes whatever is stored.
+   */
+  readonly context?: string | null | undefined
   readonly ifMatch?: string | null | undefined
 }
 

@@ -341,14 +341,15 @@ export class BucketHandle<T> implements Bucket<T> {
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
     const operation = beforeWrite(() => ({
       ...this.#operation('delete', key, options, DELETE),
-      // A node takes a delete without a context as `latest`, so null must not be read as "no context".
-      context: options.context === undefined ? undefined : tokenOf('context', options.context),
+      context: contextOf(options),
       ...conditionOf(options),
     }))
+    // A null context covers nothing, but a node would take a delete without a context as `latest`.
+    const coversNothing = options.context === null
     const result = await this.#enqueue('delete', operation, options, null, (call) =>
-      write(this.#session, call, operation),
+      coversNothing ? Promise.resolve(null) : write(this.#session, call, operation),
     )
-    return (result.receipt.superseded ?? 0) > 0
+    return (result?.receipt.superseded ?? 0) > 0
   }
 
   async deleteMany(keys: Iterable<string>, options: CallOptions = {}): Promise<boolean[]> {
@@ -524,13 +525,17 @@ export class BucketHandle<T> implements Bucket<T> {
     verb: ElementChange['verb'],
     items: () => object,
   ): Promise<ChangeResult> {
-    const change = beforeWrite(() => {
+    const asked = beforeWrite(() => {
       checkName('key', key)
+      checkOptions(options, known)
       return changeOf(verb, items(), this.#values.onLoss(key))
     })
+    // A null context covers nothing, but a node would take a removal without a context as `latest`.
+    const coversNothing = verb === 'remove' && options.context === null
+    const change = coversNothing ? { verb, json: '[]' } : asked
     const operand = (): Pick<Operation, 'content'> => ({ content: updateContent(change) })
     const { context, receipt } = await this.#change('update', key, options, known, operand, change)
-    return { context, receipt }
+    return { context: coversNothing ? null : context, receipt }
   }
 
   #change(
@@ -544,7 +549,7 @@ export class BucketHandle<T> implements Bucket<T> {
     const operation = beforeWrite(() => ({
       ...this.#valueOperation(op, key, options, known),
       ...operand(),
-      context: options.context === undefined ? undefined : tokenOf('context', options.context),
+      context: contextOf(options),
       idempotencyKey: usersKeyOf(options.idempotencyKey ?? undefined),
       needsIdempotencyKey: true,
     }))
@@ -604,7 +609,7 @@ export class BucketHandle<T> implements Bucket<T> {
       ...base,
       ...this.#expiry(key, options),
       content: this.#values.encode(key, value, options),
-      context: context === undefined || context === null ? undefined : tokenOf('context', context),
+      context: contextOf(options),
       idempotencyKey: usersKeyOf(idempotencyKey),
       ifMatch,
       ifNoneMatch,
@@ -690,6 +695,10 @@ function conditionOf({ ifMatch, ifNoneMatch }: SetOptions): Pick<Operation, 'ifM
   if (ifNoneMatch !== undefined && ifNoneMatch !== '*')
     throw invalid(`ifNoneMatch must be "*" (got ${shown(ifNoneMatch)})`)
   return ifMatch === null ? { ifNoneMatch: '*' } : { ifMatch: etagOf(ifMatch), ifNoneMatch }
+}
+
+function contextOf({ context }: Pick<SetOptions, 'context'>): string | undefined {
+  return context === undefined || context === null ? undefined : tokenOf('context', context)
 }
 
 function etagOf(etag: string | undefined, name = 'ifMatch'): string | undefined {

@@ -49,6 +49,7 @@ export async function afterConflict(
     return call.pause(Math.random() * Math.min(tries * tryMs, msMax, spareMs * TIME_LEFT_SHARE))
   }
   const what = `${described} timed out after ${call.timeoutMs} ms`
-  const why = `another write came first in each of ${retries + 1} tries; nothing was written`
+  const when = retries === 0 ? '' : ` in each of ${retries + 1} tries`
+  const why = `another write came first${when}; nothing was written`
   throw new TimeoutError('contended', `${what}: ${why}`, { outcome: 'not-applied' })
 }
