@@ -33,7 +33,7 @@ export class EventLog {
   readonly #down = new Set<string>()
   readonly #removed = new Set<string>()
   readonly #traffic = new Map<string, Vitals['traffic']>()
-  #alerts: { readonly member: string | null; readonly text: string; seenAtMs: number }[] = []
+  #alerts: { readonly member: string | null; readonly text: string; readonly isState: boolean; seenAtMs: number }[] = []
   #checks = 0
 
   constructor(parts: Components, clock: Clock, status: () => ClusterState) {
@@ -66,7 +66,7 @@ export class EventLog {
     for (const name of next === undefined ? [self] : [self, next]) {
       const { vitals } = await reportOf(this.#parts, name)
       if (vitals === null) continue
-      this.#noteAlerts(name, alertsOf(name, vitals, this.#traffic.get(name)))
+      this.#noteAlerts(name, statesOf(name, vitals), incidentsOf(name, vitals.traffic, this.#traffic.get(name)))
       this.#traffic.set(name, vitals.traffic)
     }
   }
@@ -122,26 +122,29 @@ export class EventLog {
   /**
    * Raises the member's new alerts, and clears those that have ended. Texts that differ only in a measurement, such as
    * a clock's offset, are one alert. Texts that differ in a setting, such as `n=3`, are separate alerts.
+   *
+   * The end of an incident is no event: errors also stop when the clients give up, while their cause remains.
    */
-  #noteAlerts(member: string | null, texts: readonly string[]): void {
+  #noteAlerts(member: string | null, states: readonly string[], incidents: readonly string[] = []): void {
     const nowMs = this.#clock.monotonic()
     const keyOf = (text: string): string => text.replace(/(?<![=\d])\d+/g, '')
-    for (const text of texts) {
+    for (const text of [...states, ...incidents]) {
       const known = this.#alerts.find((alert) => alert.member === member && keyOf(alert.text) === keyOf(text))
       if (known) known.seenAtMs = nowMs
       else {
-        this.#alerts.push({ member, text, seenAtMs: nowMs })
+        this.#alerts.push({ member, text, isState: states.includes(text), seenAtMs: nowMs })
         this.#add('alert', member, text)
       }
     }
     const cleared = this.#alerts.filter((alert) => alert.member === member && nowMs - alert.seenAtMs >= CLEAR_AFTER_MS)
-    for (const { text } of cleared) this.#add('cleared', member, text)
+    for (const { text, isState } of cleared) if (isState) this.#add('cleared', member, text)
     this.#alerts = this.#alerts.filter((alert) => !cleared.includes(alert))
   }
 }
 
-function alertsOf(name: string, vitals: Vitals, earlier: Vitals['traffic'] = vitals.traffic): string[] {
-  const { notReady, notReadyCode, full, memory, evictableBytes, disk, traffic } = vitals
+/** The alerts about the member's present state. */
+function statesOf(name: string, vitals: Vitals): string[] {
+  const { notReady, notReadyCode, full, memory, evictableBytes, disk } = vitals
   const isTight = (usedBytes = 0, bytesMax = 0): boolean => bytesMax > 0 && usedBytes >= NEARLY_FULL * bytesMax
   const isPlanned = notReadyCode === 'starting' || notReadyCode === 'stopping' || notReadyCode === 'leaving'
   const alerts: string[] = []
@@ -149,9 +152,15 @@ function alertsOf(name: string, vitals: Vitals, earlier: Vitals['traffic'] = vit
   if (full !== null) alerts.push(`refuses writes, because its storage is full (${full})`)
   if (isTight(memory.usedBytes - evictableBytes, memory.bytesMax)) alerts.push('has used over 90% of its memory')
   if (isTight(disk?.usedBytes, disk?.bytesMax)) alerts.push('has used over 90% of its disk')
-  if (traffic.failed > earlier.failed) alerts.push('answers some requests with errors')
-  if (traffic.shed > earlier.shed) alerts.push('is overloaded and refuses some requests')
   return alerts.map((what) => `${name} ${what}.`)
+}
+
+/** The alerts about what has happened to the member's requests since the last check. */
+function incidentsOf(name: string, traffic: Vitals['traffic'], earlier = traffic): string[] {
+  const alerts: string[] = []
+  if (traffic.failed > earlier.failed) alerts.push(`${name} began to answer some requests with errors.`)
+  if (traffic.shed > earlier.shed) alerts.push(`${name} began to refuse some requests because of overload.`)
+  return alerts
 }
 
 /**

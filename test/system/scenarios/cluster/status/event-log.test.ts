@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import type { Change } from '../../../../../src/core/membership/changes.ts'
 import { EVENTS_MAX } from '../../../../../src/server/node/status/event-log.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
+import { TrafficMeter } from '../../../../../src/support/telemetry/traffic.ts'
 import { configure, nodeOf, Scenario } from '../scenario.ts'
 
 /** A cluster in which `r0` keeps an event log. */
@@ -101,4 +102,21 @@ test('an alert of another member is raised once and cleared once, and an older m
     `cleared: ${text}`,
   ])
   expect(s.last.node?.components?.links.counters.received.get('request.vitals')?.frames ?? 0).toBe(0)
+})
+
+test('each run of errors is recorded once, and its end is not taken for a recovery', async () => {
+  const s = await Scenario.begin()
+  const traffic = new TrafficMeter()
+  const totals = traffic.totals()
+  let failed = 0
+  traffic.totals = () => ({ ...totals, failed })
+  await s.kill(s.r0)
+  configure(s.r0, { eventCheckMs: 1000, traffic })
+  await s.restart(s.r0)
+  for (const pauseMs of [2000, 2000, 20_000, 20_000]) {
+    failed++
+    await pass(s, pauseMs)
+  }
+  const alert = `alert: ${s.r0.name} began to answer some requests with errors.`
+  expect((await eventsOf(s, s.r0)).slice(1)).toEqual([alert, alert])
 })
