@@ -1,9 +1,9 @@
 // The types of values that bucket settings have, as guards for what is read from a disk or a peer. The HTTP API puts
 // narrower limits on new values.
 
-export type Guard<T> = (value: unknown) => value is T
+import { REPLICAS_MAX } from '../ring/partition.ts'
 
-const REPLICAS_MAX = 15
+export type Guard<T> = (value: unknown) => value is T
 
 export const LEVEL_NAMES = ['one', 'quorum', 'all'] as const
 

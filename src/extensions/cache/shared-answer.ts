@@ -11,7 +11,7 @@ export type Answer = Found | NotFound
  * How each option of a read is shared. A new option does not compile until it is listed here: one that changes the
  * answer must become part of `levelOf`, or keep its reads away from `HotKeys`.
  */
-export type SharedOptions = Listed<{
+type Sharing = Listed<{
   bucket: 'the same for all'
   key: 'the same for all'
   r: 'the same for all'
@@ -32,9 +32,10 @@ export type SharedOptions = Listed<{
   salvage: 'never shared'
 }>
 type Listed<Table extends Record<keyof GetOptions, string>> = Table
+type SameForAll = { [Name in keyof Sharing]: Sharing[Name] extends 'the same for all' ? Name : never }[keyof Sharing]
 
 /** The options besides bucket and key in which reads must agree to share an answer. */
-export function levelOf({ r, w, sloppy }: GetOptions): string {
+export function levelOf({ r, w, sloppy }: Pick<GetOptions, SameForAll>): string {
   return r === undefined && w === undefined && sloppy === undefined ? '' : `${r} ${w} ${sloppy}`
 }
 
