@@ -83,7 +83,7 @@ function walkNote({ node, keys, walk }: ReplicaCopy) {
   return (
     <p key={node} class="outcome">
       {node} walked its tree with {peer}: root → branch {branches.join(', ')} → leaf {leaves.join(', ')}. It compared{' '}
-      {digests} digests, fetched {counted(records, 'record')} and repaired {repaired}. The partition has{' '}
+      {counted(digests, 'digest')}, fetched {counted(records, 'record')} and repaired {repaired}. The partition has{' '}
       {counted(keys, 'key')}.
     </p>
   )

@@ -295,7 +295,9 @@ function describeFormation(status: FormationStatus): string | null {
   const refused = status.refused.map(({ name, reason }) => `; ignoring ${name}: ${REFUSED[reason]}`).join('')
   if (status.state === 'discovering') {
     const missing =
-      status.missing > 0 ? `${status.missing} more members are expected` : 'all expected members are present'
+      status.missing > 0
+        ? `${status.missing} more ${status.missing === 1 ? 'member is' : 'members are'} expected`
+        : 'all expected members are present'
     return `forming the cluster: ${missing} (known: ${status.known.join(', ')})${refused}`
   }
   const silent = status.silent.length > 0 ? status.silent.join(', ') : 'no other node'

@@ -155,7 +155,7 @@ function foundResponse(
       headers.push('accept-ranges', 'bytes')
       if (range === 'unsatisfiable') {
         headers.push('content-range', `bytes */${length}`)
-        const detail = `the value has ${length} bytes, so it has no part ${quoted(request.headers.range)}`
+        const detail = `the value has ${length} ${length === 1 ? 'byte' : 'bytes'}, so it has no part ${quoted(request.headers.range)}`
         return problemResponse(headers, { code: 'range-not-satisfiable', detail })
       }
       addStateHeaders(headers, context, versions.length, etag, modifiedMs, readable)

@@ -4,7 +4,7 @@
 import { expectJson, isFromNode } from '../../command/answers.ts'
 import { CommandError, NoAnswerError } from '../../command/exit-status.ts'
 import { flagAt, type JsonObject, numberAt, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
-import { escapeText } from '../../command/text.ts'
+import { counted, escapeText } from '../../command/text.ts'
 import { type CommandIo, printStatus, warn } from '../terminal/command-io.ts'
 import { formatSize, printTable } from '../terminal/display.ts'
 import { nameOf } from './named-members.ts'
@@ -67,7 +67,7 @@ function describeProgress(run: JsonObject): string {
   const activity = ACTIVITIES.get(textAt(run, 'step')) ?? 'working'
   const where = working.length > 0 ? ` on ${working.map(nameOf).join(', ')}` : ''
   const left = bytesLeft > 0 ? `, ${formatSize(bytesLeft)} to go` : ''
-  return `${rewritten.length} of ${members.length} members done; ${activity}${where}${left}`
+  return `${rewritten.length} of ${counted(members.length, 'member')} done; ${activity}${where}${left}`
 }
 
 function showMembers(io: CommandIo, run: JsonObject): Promise<void> {

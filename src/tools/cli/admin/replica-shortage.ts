@@ -24,7 +24,8 @@ export async function warnAfterChange(node: NodeClient, io: CommandIo, plan: Jso
     return n > members ? [`bucket ${quote(textAt(bucket, 'name') ?? '?')} (n=${n})`] : []
   })
   const affected = configured.slice(0, BUCKETS_NAMED_MAX)
-  if (configured.length > BUCKETS_NAMED_MAX) affected.push(`${configured.length - BUCKETS_NAMED_MAX} more buckets`)
+  if (configured.length > BUCKETS_NAMED_MAX)
+    affected.push(counted(configured.length - BUCKETS_NAMED_MAX, 'more bucket'))
   if (listing === null && largest > DEFAULT_BUCKET.n) affected.push(`buckets with n=${largest}`)
   if (DEFAULT_BUCKET.n > members) affected.push(`buckets with the default settings (n=${DEFAULT_BUCKET.n})`)
   warn(io, `this change leaves ${shortage(members, affected.join(', '))}`)

@@ -21,7 +21,7 @@ export async function load(run: Run, targets: readonly Target[], report: Report,
   let skipped = 0
   let name = ''
   const show = oncePerTurn(() => {
-    const keys = `${counted(done, 'key')}, ${stopwatch.rate(done)}/s${skipped > 0 ? `, ${skipped} others skipped` : ''}`
+    const keys = `${counted(done, 'key')}, ${stopwatch.rate(done)}/s${skipped > 0 ? `, ${counted(skipped, 'other')} skipped` : ''}`
     progress.update((done + skipped) / contents.records, name === '' ? keys : `${name}: ${keys}`)
   })
   const onOutcome: WriterOptions['onOutcome'] = (outcome, key, bucket) => {

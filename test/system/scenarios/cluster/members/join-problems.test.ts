@@ -39,7 +39,7 @@ test('a problem is no longer shown once it is over', async () => {
   cluster.start(late)
   await cluster.time.runFor(5000)
   expect(early.node?.lifecycle.whyNotServing()).toBe(
-    'forming the cluster: 1 more members are expected (known: node-3, node-4)',
+    'forming the cluster: 1 more member is expected (known: node-3, node-4)',
   )
 })
 
