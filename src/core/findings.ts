@@ -58,7 +58,10 @@ export interface Finding {
   readonly severity: Severity
   /** What is wrong, in full sentences. */
   readonly message: string
-  /** What to do, in full sentences. */
+  /**
+   * What to do, in full sentences. The console leaves out each sentence that begins with "Over HTTP,", and a command
+   * to leave, remove or replace from the colon before it to the end of its sentence. The rest must stand alone.
+   */
   readonly advice: string
   readonly members: readonly string[]
 }

@@ -53,12 +53,12 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
     {
       applies: (name) => gone.includes(name),
       what: 'Other members are unreachable too',
-      advice: 'Start them or repair the network, or use "quorate cluster remove" for those that are gone for good.',
+      advice: 'Start them or repair the network, or remove those that are gone for good: use "quorate cluster remove".',
     },
     {
       applies: (name) => members.some((member) => sharesHost(name, member)),
       what: 'Its host still runs other members',
-      advice: 'Start the dead member again, or use "quorate cluster remove".',
+      advice: 'Start the dead member again, or remove it: use "quorate cluster remove".',
     },
     {
       applies: (name) => outdated.includes(name),
@@ -84,7 +84,7 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
       applies: (name) => conditions.get(name) === 'rebuilding',
       what: 'Some members are rebuilding and need its data',
       advice:
-        'Start the dead host again if its disk still exists. Otherwise use "quorate cluster remove", which may need --force and then loses the writes that no other member has.',
+        'Start the dead host again if its disk still exists. Otherwise remove it: use "quorate cluster remove", which may need --force and then loses the writes that no other member has.',
     },
   ]
   for (const { applies, what, advice } of rules)
@@ -98,7 +98,7 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
 /** `ownedBy` gives the partition replicas that a member holds now, for all replication factors in use. */
 export function obstacleInPlan(survey: Survey, plan: Prediction, ownedBy: (member: string) => number): string | null {
   const byForce =
-    'Start the dead host again. Only if it is gone for good, use "quorate cluster remove --force", which loses the writes that no other member has.'
+    'Start the dead host again. Only if it is gone for good, force its removal: use "quorate cluster remove --force", which loses the writes that no other member has.'
   const resyncing = plan.away.filter((name) => !survey.gone.includes(name))
   if (resyncing.length > 0) return `Some members are resyncing or being removed: ${named(resyncing)}. ${byForce}`
   if (plan.quorumsAtRisk > 0)

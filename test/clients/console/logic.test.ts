@@ -9,6 +9,7 @@ import { brokenRedisRule } from '../../../src/clients/console/data/redis-types.t
 import { type Facts, findingsAbout, findingsOf } from '../../../src/clients/console/overview/health.ts'
 import { asOf, extended, noneSeen, type Sample, watchedSpans } from '../../../src/clients/console/overview/rates.ts'
 import { EVENTS_MAX, merged } from '../../../src/clients/console/state/events.ts'
+import { forConsole, saidOnce } from '../../../src/clients/console/ui/advice.ts'
 import { COLLECTION_TYPES, collectionTypeOf } from '../../../src/core/atomic/collections.ts'
 import { type Finding, finding } from '../../../src/core/findings.ts'
 import { Scopes } from '../../../src/server/service/scopes.ts'
@@ -122,6 +123,41 @@ test('a member has the findings that name it, and the errors of its own traffic'
   expect(about('a', 4)).toEqual(['a is overloaded and refuses 4 requests a second.'])
   expect(about('b')).toEqual(['b refuses writes: the memory is full.'])
   expect(about('c')).toEqual(['c is unreachable.'])
+})
+
+test.for([
+  [
+    'If c is gone, remove it: run "quorate cluster remove c" with --force. Then wait.',
+    'If c is gone, remove it. Then wait.',
+  ],
+  ['Start it. Or run "quorate cluster remove c". Over HTTP, send POST /v1/cluster/members/c/remove.', 'Start it.'],
+  [
+    'Set it: run "quorate cluster set c --zone a". Over HTTP, send PATCH.',
+    'Set it: run "quorate cluster set c --zone a".',
+  ],
+  ['c is unreachable. It would work now with the header Quorate-R: 1, but then less', 'c is unreachable.'],
+  ['nothing was deleted. You can instead add ?withoutAbsent=true', 'nothing was deleted.'],
+  ['Start a node with "--join 10.0.0.1:7481".', 'Start a node with "--join 10.0.0.1:7481".'],
+] as const)('only the commands that have no button remain of: %s', ([text, shown]) => {
+  expect(forConsole(text)).toBe(shown)
+})
+
+test('advice is given once, and names the screen that has its buttons', () => {
+  const given = judged(
+    facts({ c: DOWN }),
+    finding('no-quorum', 'No quorum.', 'Requests fail. Start c. Or remove it: run "quorate cluster remove c".'),
+    finding('no-space', 'a is full.', 'Give it more.'),
+    finding('no-space', 'b is full.', 'Give it more. Start c.'),
+    finding('experiment', 'A link is cut.', 'Send PUT /v1/dev/links.'),
+    finding('change-running', 'b is leaving.', 'Follow it with "quorate cluster --wait".'),
+  )
+  expect(saidOnce(findingsOf(given)).map(({ advice, screen }) => [advice, screen])).toEqual([
+    ['Requests fail. Start c. Or remove it.', 'Members'],
+    ['Give it more.', undefined],
+    ['', undefined],
+    ['', 'Playground'],
+    ['', 'Members'],
+  ])
 })
 
 test('a node without findings shows its warnings whole, and is never called healthy', () => {

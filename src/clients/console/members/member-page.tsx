@@ -5,6 +5,7 @@ import type { Identity, Member, Vitals } from '../api/types.ts'
 import { Hints } from '../overview/background.tsx'
 import { Charts } from '../overview/charts.tsx'
 import { Events } from '../overview/events.tsx'
+import { Alerts } from '../overview/finding-list.tsx'
 import { findingsAbout } from '../overview/health.ts'
 import { MemberLink, MemberName, MemberState } from '../overview/member-state.tsx'
 import { Gauge, whyNoReport } from '../overview/member-table.tsx'
@@ -29,6 +30,8 @@ export function MemberPage({ polled, identity, name }: { polled: Polled; identit
   const member = polled.cluster.members.find((one) => one.name === name)
   const vitals = polled.reports.find((report) => report.name === name)?.vitals ?? null
   const history = polled.historyByMember.get(name) ?? []
+  // `Progress` shows a pending replacement.
+  const findings = findingsAbout(polled, name, history).filter(({ code }) => code !== 'replacement-pending')
   return (
     <>
       <header class="heading spread">
@@ -38,17 +41,7 @@ export function MemberPage({ polled, identity, name }: { polled: Polled; identit
         </div>
         {member && isAdmin(identity) && <div class="row">{buttonsOf(member)}</div>}
       </header>
-      {member && (
-        <ul class="stack tight" aria-label="Alerts">
-          {findingsAbout(polled, name, history).map(({ code, tone, what, advice }) => (
-            <li>
-              <Notice tone={tone}>
-                <strong>{what}</strong> {advice} {code && <code>[{code}]</code>}
-              </Notice>
-            </li>
-          ))}
-        </ul>
-      )}
+      {member && <Alerts findings={findings} />}
       <Progress polled={polled} member={name} />
       {member ? (
         <div class="thirds">

@@ -3,12 +3,13 @@
 import { shellWord } from '../../../support/shell-word.ts'
 import { isAdmin } from '../api/scopes.ts'
 import type { Identity, Member } from '../api/types.ts'
-import { findingsWith } from '../overview/health.ts'
+import { Alerts } from '../overview/finding-list.tsx'
+import { findingsOnMembers } from '../overview/health.ts'
 import { MemberGroups } from '../overview/member-groups.tsx'
 import { MemberLink, MemberState, sortedMembers } from '../overview/member-state.tsx'
 import type { Polled } from '../state/feed.ts'
 import { formatCount } from '../ui/format.ts'
-import { Card, Notice, Table } from '../ui/parts.tsx'
+import { Card, Table } from '../ui/parts.tsx'
 import { Progress, useActions } from './actions.tsx'
 
 export function MembersScreen({ polled, identity }: { polled: Polled; identity: Identity }) {
@@ -59,11 +60,7 @@ export function MembersScreen({ polled, identity }: { polled: Polled; identity: 
             : 'Changing the members needs a token with the admin scope.'}
         </p>
       </header>
-      {findingsWith(polled, 'removal-scheduled', 'removal-blocked', 'too-few-members', 'doubtful-zones').map(
-        ({ tone, what, advice }) => (
-          <Notice tone={tone}>{`${what} ${advice}`}</Notice>
-        ),
-      )}
+      <Alerts findings={findingsOnMembers(polled)} />
       <Progress polled={polled} />
       <section class="card">
         <Table label="Members" head={head}>

@@ -1,10 +1,9 @@
 // The progress of a membership change or a rebuild: its step, and each member's partitions.
 
 import type { Pace } from '../../../support/schemas/status.ts'
-import { findingsWith } from '../overview/health.ts'
 import type { Polled } from '../state/feed.ts'
 import { counted, formatBytes, formatSpan, listed } from '../ui/format.ts'
-import { Bar, Empty, Notice, Status } from '../ui/parts.tsx'
+import { Bar, Empty, Status } from '../ui/parts.tsx'
 
 const STEPS = ['Stream', 'Cut over', 'Clean up']
 
@@ -15,8 +14,6 @@ export function isMoving({ cluster, reports }: Polled): boolean {
 export function Transfers({ polled }: { polled: Polled }) {
   if (!isMoving(polled)) return <Empty title="No data is moving" />
   const { change } = polled.cluster
-  const [running] = findingsWith(polled, 'change-running', 'removal-running')
-  const waits = findingsWith(polled, 'change-waiting', 'rebuild-waiting')
   const isReceiving = polled.reports.some(({ progress }) => progress?.open)
   const current = change ? (change.step === 'gathering' ? 0 : 1) : isReceiving ? 0 : 2
   return (
@@ -28,17 +25,9 @@ export function Transfers({ polled }: { polled: Polled }) {
           </li>
         ))}
       </ol>
-      {change && (
-        <p class="note">
-          {running?.what}
-          {waits.length === 0 &&
-            change.waitingFor.length > 0 &&
-            ` This step is waiting for ${listed(change.waitingFor)}.`}
-        </p>
+      {change && change.waitingFor.length > 0 && (
+        <p class="note">This step is waiting for {listed(change.waitingFor)}.</p>
       )}
-      {waits.map(({ tone, what, advice }) => (
-        <Notice tone={tone}>{`${what} ${advice}`}</Notice>
-      ))}
       <ul class="progress">
         {polled.reports.map(({ name, progress }) => {
           if (!progress) return null

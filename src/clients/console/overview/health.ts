@@ -2,6 +2,7 @@
 // needs the members' vital signs or the traffic that the page has watched.
 
 import type { Cluster, Overview, Vitals } from '../api/types.ts'
+import { forConsole, namesMemberCommand } from '../ui/advice.ts'
 import { counted, formatRate, listed, sentence, subject, sum } from '../ui/format.ts'
 import type { Tone } from '../ui/tone.ts'
 import { findingsOfOlder } from './older-node.ts'
@@ -23,12 +24,24 @@ const LIMITS = [
   [/pace/, 'the disk is too slow', 'Check the disk, slow the writers down or add a member.'],
 ] as const
 
+/** The findings whose whole advice is a screen of the console. */
+const SCREENS: ReadonlyMap<string, Screen> = new Map([
+  ['change-running', 'Members'],
+  ['removal-running', 'Members'],
+  ['rebuild-running', 'Members'],
+  ['experiment', 'Playground'],
+])
+
+type Screen = 'Members' | 'Playground'
+
 export interface Finding {
   /** Only the node's findings have one. */
   readonly code?: string
   readonly tone: Tone
   readonly what: string
   readonly advice: string
+  /** Where the advice can be followed. */
+  readonly screen?: Screen | undefined
   /** The members on whose pages the finding is shown. */
   readonly about?: readonly string[]
 }
@@ -52,9 +65,10 @@ function worstFirst(findings: readonly Finding[]): Finding[] {
   return findings.toSorted((a, b) => SEVERITY.indexOf(a.tone) - SEVERITY.indexOf(b.tone))
 }
 
-/** The node's findings that have one of these codes. */
-export function findingsWith(facts: Pick<Facts, 'cluster' | 'node'>, ...codes: readonly string[]): Finding[] {
-  return reported(facts).filter(({ code = '' }) => codes.includes(code))
+/** The node's findings that a change of the members causes or can mend. */
+export function findingsOnMembers(facts: Pick<Facts, 'cluster' | 'node'>): Finding[] {
+  const codes = /^(?:change|rebuild|removal)-|^(?:no-space|too-few-members|doubtful-zones)$/
+  return reported(facts).filter(({ code = '', screen }) => screen === 'Members' || codes.test(code))
 }
 
 function reported({ cluster, node }: Pick<Facts, 'cluster' | 'node'>): Finding[] {
@@ -62,7 +76,8 @@ function reported({ cluster, node }: Pick<Facts, 'cluster' | 'node'>): Finding[]
     code,
     tone: TONES[severity],
     what: message,
-    advice,
+    advice: SCREENS.has(code) ? '' : forConsole(advice),
+    screen: SCREENS.get(code) ?? (namesMemberCommand(advice) ? 'Members' : undefined),
     about: members,
   }))
 }

@@ -4,12 +4,14 @@ import { isAdmin, mayReadAny } from '../api/scopes.ts'
 import type { Identity } from '../api/types.ts'
 import { Transfers } from '../members/transfers.tsx'
 import type { Polled } from '../state/feed.ts'
+import { saidOnce } from '../ui/advice.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Card, Notice, Status } from '../ui/parts.tsx'
 import { Hints, Repair } from './background.tsx'
 import { Charts } from './charts.tsx'
 import { Events } from './events.tsx'
-import { findingsOf } from './health.ts'
+import { Advice } from './finding-list.tsx'
+import { type Finding, findingsOf } from './health.ts'
 import { HotKeys } from './hot-keys.tsx'
 import { MemberTable } from './member-table.tsx'
 import { RefusedCommands } from './refused-commands.tsx'
@@ -18,7 +20,11 @@ import { Storage } from './storage.tsx'
 
 export function OverviewScreen(props: { polled: Polled; identity: Identity; isStale: boolean }) {
   const { polled, identity, isStale } = props
-  const [worst, ...others] = findingsOf(polled)
+  const findings = findingsOf(polled)
+  const [worst] = findings
+  const others = saidOnce(findings).slice(1)
+  const isFirstOfScreen = ({ what, screen }: Finding): boolean =>
+    findings.find((one) => one.screen === screen)?.what === what
   return (
     <>
       {!isStale && (
@@ -27,13 +33,14 @@ export function OverviewScreen(props: { polled: Polled; identity: Identity; isSt
           <div>
             <h1 aria-live="polite">{worst.what}</h1>
             <p>
-              {worst.advice} {worst.code && <code>[{worst.code}]</code>}
+              <Advice finding={worst} hasLink />
             </p>
             {others.length > 0 && (
               <ul>
-                {others.map(({ code, tone, what, advice }) => (
+                {others.map((finding) => (
                   <li>
-                    <Status tone={tone} /> <strong>{what}</strong> {advice} {code && <code>[{code}]</code>}
+                    <Status tone={finding.tone} /> <strong>{finding.what}</strong>{' '}
+                    <Advice finding={finding} hasLink={isFirstOfScreen(finding)} />
                   </li>
                 ))}
               </ul>

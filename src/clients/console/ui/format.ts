@@ -59,7 +59,7 @@ export function subject(names: readonly string[], singular: string, plural: stri
 /** The API's messages start in lower case and have no full stop. A name at the start keeps its case. */
 export function sentence(text: string): string {
   const start = text.replace(
-    /^(?:the|an?|this|these|its|no|only|partition|deleting)(?= )/,
+    /^(?:the|an?|for|this|these|its|no|only|partition|deleting)(?= )/,
     (word) => word.charAt(0).toUpperCase() + word.slice(1),
   )
   return /[.!?]$/.test(start) ? start : `${start}.`

@@ -3,6 +3,7 @@
 import type { ComponentChildren, ComponentProps } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { ApiError } from '../api/http.ts'
+import { forConsole } from './advice.ts'
 import { sentence } from './format.ts'
 import { Icon, type IconName } from './icon.tsx'
 import { Visible } from './text.tsx'
@@ -67,7 +68,7 @@ export function Failure({ error, retry, children }: Parent & { error: Error | un
   if (error === undefined) return null
   return (
     <Notice tone="bad">
-      <Visible text={sentence(error.message)} />{' '}
+      <Visible text={sentence(forConsole(error.message))} />{' '}
       {error instanceof ApiError && error.status > 0 && <code>{`${error.code} (HTTP ${error.status})`}</code>}{' '}
       {retry && (
         <Button class="link" onClick={retry}>

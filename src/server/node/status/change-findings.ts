@@ -40,7 +40,7 @@ export function* changeFindings(state: ClusterState): Generator<Finding> {
     yield finding(
       'replacement-pending',
       `${member} will be replaced once ${replacement} joins.`,
-      `Start ${replacement} with --join${andItsZone(members)}, or withdraw the request with "quorate cluster cancel ${member}" or DELETE /v1/cluster/members/${member}/replace.`,
+      `Start ${replacement} with --join${andItsZone(members)}, or withdraw the request with "quorate cluster cancel ${member}". Over HTTP, DELETE /v1/cluster/members/${member}/replace withdraws it.`,
       [member],
     )
   }

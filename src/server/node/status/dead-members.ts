@@ -15,23 +15,30 @@ const FORCE = {
 
 export type Force = keyof typeof FORCE
 
-/** The text does not depend on the node that words it, so that the same finding of several members is shown once. */
+/**
+ * The text does not depend on the node that words it, so that the same finding of several members is shown once. Only
+ * its commands depend on the members, so that the console can give the rest once for several findings.
+ */
 export function adviceOnDead(parts: StorageLayer & ControlPlane, dead: readonly string[], force: Force): string {
-  const [them, one, member] = dead.length === 1 ? ['it', 'it', dead.join()] : ['them', 'one', '<member>']
-  const start = `Start ${them} or repair the network. If ${one} is gone for good,`
-  const removal = `run "quorate cluster remove ${member}"${FORCE[force]}. ${removalByHttp(member, force !== 'no')}`
+  const member = dead.length === 1 ? dead.join() : '<member>'
+  const start = 'Start what is down, or repair the network. If a member is gone for good,'
+  const removal = `${start} remove it: run "quorate cluster remove ${member}"${FORCE[force]}. ${removalByHttp(member, force !== 'no')}`
   const { table } = parts.membership
-  if (!table) return `${start} ${removal}`
+  if (!table) return removal
   const { leaving, layout } = table.transitions
   const staying = table.names.filter((name) => !leaving.includes(name))
   const left = staying.filter((name) => !dead.includes(name)).length
   const n = Math.max(...factorsToPlanFor(parts))
   // The removal of a joining node only undoes its join, and a leaving member needs no successor.
   const losesMember = layout.ringMembers.some(({ name }) => dead.includes(name) && staying.includes(name))
-  if (left >= n || !losesMember) return `${start} ${removal}`
-  const replacement = `run "quorate cluster replace ${member} --with <new>"${FORCE[force]}. Then start the node <new> with --join${andItsZone(layout.ringMembers)}.`
-  const byHttp = `Over HTTP, send POST /v1/cluster/members/${member}/replace with the body {"with":"<new>"}.`
-  return `${start} replace it: ${replacement} ${byHttp} To go on with fewer members than the n=${n} of buckets instead, ${removal}`
+  if (left >= n || !losesMember) return removal
+  const route = `POST /v1/cluster/members/${member}`
+  return [
+    `${start} replace it: run "quorate cluster replace ${member} --with <new>"${FORCE[force]}.`,
+    `Then start a node under the new name, with --join${andItsZone(layout.ringMembers)}.`,
+    `To go on with fewer members than the n=${n} of buckets, remove it instead: run "quorate cluster remove ${member}"${force === 'no' ? '' : ' in the same way'}.`,
+    `Over HTTP, send ${route}/replace with the body {"with":"<new>"}, or ${route}/remove${force === 'no' ? '' : ', with "force":true in the body for --force'}.`,
+  ].join(' ')
 }
 
 /** The sentence that follows the advice to run "quorate cluster remove". */

@@ -60,11 +60,12 @@ function fileFindingsOf(member: string, { obstacle, recent, isRewriting }: Missi
 function wayOutOfChange(table: MemberTable, self: string): string {
   const { transitions } = table
   if (transitions.step !== 'streaming') return ''
-  if (!transitions.mayPropose(self)) return ` Or undo its join with "quorate cluster remove ${self}".`
+  if (!transitions.mayPropose(self))
+    return ` You can also remove ${self}, which undoes its join: run "quorate cluster remove ${self}".`
   // Only a member that has not acknowledged can add a join to this change. Through another, the join would wait for it.
   if (!transitions.mayExtend(self)) return ''
   const options = `"--join ${table.member(self)?.peerAddress}"${andItsZone(transitions.next.ringMembers)}`
-  return ` Or start another node with ${options}. Give it no other address, so that it takes a share in this change.`
+  return ` You can also start another node with ${options}, and no other address, so that it takes a share in this change.`
 }
 
 export function stallsOf(

@@ -33,7 +33,8 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverP
         finding(work.code, message, 'Repair the network between them.', [...new Set([self, ...away, ...work.members])]),
       ]
     }
-    const advice = adviceOnDead(parts, dead, force)
+    // Several dead members may be a majority of some partition.
+    const advice = adviceOnDead(parts, dead, force === 'no' && dead.length > 1 ? 'maybe' : force)
     return [
       finding(work.code, `${work.name} is waiting for ${named(dead)}.`, advice, [
         ...new Set([...dead, ...work.members]),
@@ -76,7 +77,7 @@ export function isConnecting(
 }
 
 function describeConflict(member: string): Finding {
-  const advice = `Stop it and keep its directory. If the removal still waits, run "quorate cluster remove ${member}" with --force, which loses the writes that no other member has.`
+  const advice = `Stop it and keep its directory. If the removal still waits, force it: run "quorate cluster remove ${member}" with --force, which loses the writes that no other member has.`
   return finding(
     'change-waiting',
     `A removal is waiting for ${member}, which cannot hand over its data because it has stored a conflicting change.`,
@@ -93,8 +94,8 @@ function describeHeld({ type, name }: Change, removals: readonly Change[], isUp:
     ? ['which is up', 'Upgrade all members, and the replacement becomes a handover.']
     : [
         'which could lose writes',
-        `Start that member, or run "quorate cluster cancel ${removed}". If it is gone for good, run "quorate cluster remove ${removed} --force", which loses the writes that no other member has. ` +
-          `${removalByHttp(removed, true)} To cancel, send DELETE /v1/cluster/members/${removed}/replace.`,
+        `Start that member, or run "quorate cluster cancel ${removed}". If it is gone for good, force its removal: run "quorate cluster remove ${removed} --force", which loses the writes that no other member has. ` +
+          `Over HTTP, DELETE /v1/cluster/members/${removed}/replace cancels the replacement. ${removalByHttp(removed, true)}`,
       ]
   const message = `${what} is waiting, because it would carry out the pending removal of ${removed}, ${why}.`
   return [finding('change-waiting', message, advice, [name, removed])]

@@ -213,7 +213,7 @@ test.each([
   await scenario.restart(r1)
   await expectBlocked(scenario, state)
   expect(nodeOf(r1).status.waits()).toEqual([
-    expect.stringContaining(`of ${r1.name} is waiting for ${r0.name}. Start it`),
+    expect.stringContaining(`of ${r1.name} is waiting for ${r0.name}. Start what is down`),
   ])
   await scenario.restart(r0)
   expect(nodeOf(r1).status.waits()).toEqual([])

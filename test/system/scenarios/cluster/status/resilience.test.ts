@@ -1,6 +1,7 @@
 // The findings about a cluster that would not survive the failure that it was built for, and their advice.
 
 import { describe, expect, test } from 'vitest'
+import { forConsole, saidOnce } from '../../../../../src/clients/console/ui/advice.ts'
 import { ALL_BUCKETS, type Finding, NO_BUCKET } from '../../../../../src/core/findings.ts'
 import type { Change } from '../../../../../src/core/membership/changes.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
@@ -88,12 +89,13 @@ describe('the advice on a dead member', () => {
   ] as const)('is a removal among %i members with n=%i', async ([nodes, n]) => {
     const s = await Scenario.begin({ nodes, bucket: { n } })
     await s.kill(s.r1)
-    expect((await findingsOf(s))[0]?.advice).toMatch(/gone for good, run "quorate cluster remove/)
+    expect((await findingsOf(s))[0]?.advice).toMatch(/gone for good, remove it: run "quorate cluster remove/)
   })
 
   test.for([
     ['one of three', 3, 1, 'member-unreachable'],
     ['two of three', 3, 2, 'no-quorum'],
+    ['two of four while another leaves', 4, 2, 'change-waiting'],
     ['one of four while another leaves', 4, 1, 'change-waiting'],
     ['one of four in the cutover of a leave', 4, 1, 'change-waiting'],
     ['one of three while another rebuilds', 3, 1, 'rebuild-waiting'],
@@ -119,6 +121,10 @@ describe('the advice on a dead member', () => {
     expect(advice).toEqual([
       expect.stringMatching(/"quorate cluster replace \S+ --with <new>".*"quorate cluster remove/),
     ])
+    const shown = saidOnce((await findingsOf(s)).map((one) => ({ advice: forConsole(one.advice) })))
+    const inConsole = shown.map((one) => one.advice).join(' ')
+    expect(inConsole.match(/gone for good, replace it\. Then start a node/g)).toHaveLength(1)
+    expect(inConsole).not.toMatch(/--force|POST|cluster (?:remove|replace)/)
     for (const { name } of dead) {
       const added = s.cluster.add()
       await change(s, { type: 'remove', name, isForced: advice[0]!.includes('--force'), replacement: added.name })

@@ -1,0 +1,38 @@
+// Fits the node's advice to the console. The node words it for the command line and for HTTP, so it names commands,
+// routes and options for which the console has buttons. It puts those where they can be left out: in a sentence of
+// their own, or after a sentence's colon.
+
+/** The commands that the buttons of a member stand for. */
+const MEMBER_COMMAND = /"quorate cluster (?:leave|remove|replace)\b/
+/** The route that follows a command, and the options of a request, which only a program can add to it. */
+const FOR_PROGRAMS = /^Over HTTP,|^It would work now with |\?withoutAbsent=/
+
+export function namesMemberCommand(text: string): boolean {
+  return MEMBER_COMMAND.test(text)
+}
+
+export function forConsole(text: string): string {
+  return sentencesOf(text)
+    .flatMap((sentence) => {
+      if (FOR_PROGRAMS.test(sentence)) return []
+      const command = MEMBER_COMMAND.exec(sentence)
+      if (command === null) return sentence
+      const colon = sentence.lastIndexOf(': ', command.index)
+      return colon < 0 ? [] : `${sentence.slice(0, colon)}.`
+    })
+    .join(' ')
+}
+
+/** Leaves out of each advice the sentences that an earlier one has. */
+export function saidOnce<Item extends { readonly advice: string }>(items: readonly Item[]): Item[] {
+  const said = new Set<string>()
+  return items.map((item) => {
+    const fresh = sentencesOf(item.advice).filter((sentence) => !said.has(sentence))
+    for (const sentence of fresh) said.add(sentence)
+    return { ...item, advice: fresh.join(' ') }
+  })
+}
+
+function sentencesOf(text: string): string[] {
+  return text.split(/(?<=\.) /)
+}
