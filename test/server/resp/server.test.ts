@@ -206,8 +206,13 @@ it('says whether a failed write may have taken effect', async () => {
     outcome: 'unknown',
     required: 2,
     acknowledged: 1,
+    operation: 'write',
+    replicas: [
+      { node: 'a', answer: 'stored' },
+      { node: 'b', answer: 'failed' },
+    ],
   } as never)
-  expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*1 of 2/)
+  expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*2 of 2 .*1 is available: b did not answer/)
   vi.spyOn(node.coordinator, 'put').mockRejectedValueOnce(new QuorateError('closed', 'the node has stopped'))
   expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*has stopped/)
 })
