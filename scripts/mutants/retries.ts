@@ -1,8 +1,10 @@
-// Deliberate bugs in the fence, which keeps an attempt of a retried write from undoing later writes. See `list.ts`.
+// Deliberate bugs in the fence and in the Node client's retries, which keep an attempt of a retried write from undoing
+// later writes. See `list.ts`.
 
 import { edit, type Edit, type Mutant } from './mutant.ts'
 
 const FENCE = 'dynamo/coordinator/write/fence.ts'
+const ATTEMPTS = 'clients/client/routing/attempts.ts'
 
 function mutant(name: string, guarantee: string, ...edits: readonly Edit[]): Mutant {
   return { name, guarantee, needs: ({ retriesWrites }) => retriesWrites === true, edits }
@@ -17,4 +19,19 @@ export const RETRY_MUTANTS: readonly Mutant[] = [
   ),
   mutant('retry-has-no-floor', 'G16, G6, G4', edit(FENCE, 'arrivedAt <= hybridFromMs(fence.afterMs)', 'false')),
   mutant('fenced-put-has-no-token', 'G6, G4', edit(FENCE, 'return fencedTokenOf(fence.id)', 'return null')),
+  mutant(
+    'retry-ignores-its-fence',
+    'G16, G6, G4',
+    edit('clients/client/routing/fences.ts', 'lapsesAt: now + timeoutMs + SKEW_MS_MAX', 'lapsesAt: now'),
+  ),
+  mutant(
+    'write-in-doubt-is-overtaken',
+    'G16, G6, G4',
+    edit(ATTEMPTS, "this.isInDoubt && this.#abandoned !== 'none'", 'false'),
+  ),
+  mutant(
+    'unknown-outcome-is-not-applied',
+    'G10',
+    edit(ATTEMPTS, "this.isInDoubt || this.#state === 'sent'", "this.#state === 'sent'"),
+  ),
 ]

@@ -31,6 +31,7 @@ import {
 import { Locks } from './leases/locks.ts'
 import { noClusterAdvice } from './routing/no-cluster.ts'
 import { type AnyOpenOptions, BucketOpening, type Opener } from './buckets/opening.ts'
+import { NO_RESPONSE } from './operations.ts'
 import { withRetries } from './routing/retry.ts'
 import { Session } from './session/session.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
@@ -219,16 +220,15 @@ class ClusterClient implements Client {
         call.throwIfStopped()
         const cancel = new AbortController()
         call.onStop = () => cancel.abort()
-        call.waitingFor = endpoint
-        call.isWriting = isWrite
+        call.record(endpoint, NO_RESPONSE)
+        call.setDoubt(isWrite)
         const response = await endpoint.send(request, call.timeoutMs, cancel.signal)
         if (response.ok) return responseOf(endpoint.url, response, options)
         call.throwIfStopped()
-        call.waitingFor = null
-        call.isWriting = false
+        call.record(endpoint, null)
+        call.setDoubt(isWrite && response.outcome === 'unknown')
         if (lacksToken(response)) throw call.refused(response)
         endpoint.failed(response)
-        call.isInDoubt = isWrite && response.outcome === 'unknown'
         throw call.refused({ ...response, code: 'unavailable', message: `${endpoint.url}: ${response.message}` })
       },
     )

@@ -37,7 +37,7 @@ export interface Operation {
   idempotencyKey?: string | undefined
   /** If set, an idempotency key is generated in a bucket of any mode. */
   needsIdempotencyKey?: boolean | undefined
-  /** On a retry under an idempotency key: the time since the first attempt. See also `routing/hedged-writes.ts`. */
+  /** On a retry under an idempotency key: the time since the first attempt. See also `routing/write-guard.ts`. */
   retryAgeMs?: number | undefined
   /** On an attempt that may be hedged: the only generation of the bucket in which it may apply. */
   hedgeGeneration?: number | undefined
@@ -119,8 +119,30 @@ export interface Failure {
 
 export type Result = Success | Failure
 
+/** The result of an attempt that was withdrawn before a node could carry it out. */
+export const NOT_SENT: Failure = {
+  ok: false,
+  code: 'not-sent',
+  message: 'the request was not sent',
+  outcome: 'not-applied',
+  fault: 'cluster',
+}
+
+/** Stands for the result of an attempt that is still open. */
+export const NO_RESPONSE: Failure = {
+  ...NOT_SENT,
+  code: 'timeout',
+  message: 'no response yet',
+  outcome: 'unknown',
+  fault: 'node',
+}
+
 export const NO_VALUES: readonly StoredSibling[] = []
 export const NO_META: Meta = Object.freeze({})
+
+export function isLinearizable({ receipt }: Success): boolean {
+  return receipt.guarantee === 'linearizable'
+}
 
 export function isRecord(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value)

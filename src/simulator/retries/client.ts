@@ -1,26 +1,30 @@
-// A client of one key that retries and hedges plain puts and deletes as the Node client does. It takes the rules for
-// fences from that client, and stands in for its connections and timers.
+// A client of one key, whose puts and deletes follow the decisions of the Node client (`client/routing/attempts.ts`).
+// This file only stands in for that client's connections, timers and choice of an address.
 
-import { type Fence, FencedWrite, Fences, fenceText } from '../../clients/client/routing/fences.ts'
+import { type Failure as Refusal, failureOf, NO_RESPONSE, type Operation } from '../../clients/client/operations.ts'
+import { type Action, Attempts, type Caller, timeOfLateArrival } from '../../clients/client/routing/attempts.ts'
+import { Fences, fenceText } from '../../clients/client/routing/fences.ts'
+import { type BucketFacts, type GuardDeps, WriteGuard } from '../../clients/client/routing/write-guard.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { Deleted, Failure, Found, KeyOptions, NotFound, Stored } from '../../dynamo/coordinator/operations.ts'
-import { race } from '../../errors.ts'
+import { brokenInvariant, invariant, race } from '../../errors.ts'
 import type { NodeApi } from '../../server/node/api.ts'
 import { ask } from '../clients/ask.ts'
 import { rejectionOf } from '../clients/front-end.ts'
 import { describeOutcome } from '../reports/describe.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import { WALL_EPOCH_MS } from '../machines/simulated-process.ts'
 import { wait } from '../machines/virtual-clock.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
 
-const CALL_MS = 10_000
-/** Shorter than the Node client's default, so that a short pause outlasts it. */
-const ATTEMPT_MS = 1500
-const BACKOFF_MS = 50
+/** An attempt gets a third of it. That is less than by default, so that a short pause outlasts an attempt. */
+const CALL_MS = 4500
+const READ_MS = 1500
 const LATENCY_MS = 0.2
-const REQUEST_TIMES = { timeoutMs: ATTEMPT_MS, waitMsMax: CALL_MS / 2, delayMs: 0 }
+/** What a proxy answers in place of a node if the write `isCutOff`. */
+const FORBIDDEN = failureOf(403, null)
 
 export type Stage = Pick<World, 'cluster' | 'trace'>
 export type Target = Pick<KeyOptions, 'bucket' | 'key' | 'r' | 'w' | 'sloppy'>
@@ -33,6 +37,8 @@ export interface Write {
   readonly route: readonly Host[]
   /** How long the first few attempts stay in the network. */
   readonly delaysMs: readonly number[]
+  /** Whether a proxy refuses every attempt after those. */
+  readonly isCutOff: boolean
 }
 
 export interface ClientSettings {
@@ -45,91 +51,135 @@ export interface ClientSettings {
 }
 
 type Written = Stored | Deleted
-/** Null if no response came. */
-type Answer = Written | Failure | null
 
 export class RetryingClient {
   /** How many attempts the last write took. */
   attempts = 0
+  /** Whether some attempt has ended without a definite answer, so that it may be applied at any time. */
+  hasLostAttempt = false
   readonly #stage: Stage
   readonly #target: Target
   readonly #silenceMs: number
-  readonly #fences: Fences
-  readonly #generation: number
+  readonly #random: SeededRandom
+  readonly #deps: GuardDeps
+  /** The nodes that have not answered an attempt of the current write. They are asked last. */
+  readonly #silent = new Set<Host>()
   /** The client's wall clock at zero on its monotonic one, which shows true time. */
   #originMs: number
+  /** The success of the attempt that was last abandoned, or null if it fails. */
+  #abandoned: Promise<Written | null> | null = null
 
   /** `node` answers the client's lookup of the bucket. */
   constructor(stage: Stage, node: NodeApi, target: Target, { clockErrorMs, fenceErrorMs, silenceMs }: ClientSettings) {
     const { random, time } = stage.cluster
-    const ids = random.fork(`fences ${target.bucket}/${target.key}`)
     this.#stage = stage
     this.#target = target
     this.#silenceMs = silenceMs
+    this.#random = random.fork(`fences ${target.bucket}/${target.key}`)
     this.#originMs = WALL_EPOCH_MS + clockErrorMs
-    this.#generation = node.generationOf(target.bucket)
-    this.#fences = new Fences(() => Buffer.from(ids.bytes(8)).toString('hex'))
-    this.#fences.setTime(node.nowMs() + fenceErrorMs, time.now)
-  }
-
-  /** Null if no attempt succeeds in time. */
-  async write(write: Write): Promise<Written | null> {
-    const { time } = this.#stage.cluster
-    const fenced = new FencedWrite(this.#fences)
-    const route = [...write.route]
-    this.attempts = 0
-    for (const until = time.now + CALL_MS; time.now < until;) {
-      await wait(time, fenced.waitMs(time.now))
-      const sentAt = time.now
-      const { isBounded } = fenced
-      const fence = fenced.begin(this.#fences.place(sentAt, REQUEST_TIMES))
-      const pending = this.#attempt(route[0] as Host, write, fence, isBounded)
-      const patienceMs = isBounded ? Math.max(this.#silenceMs, fenced.graceMs(sentAt)) : ATTEMPT_MS
-      const answer = (await race([pending, wait(time, patienceMs)])) ?? null
-      if (answer?.type === 'stored' || answer?.type === 'deleted') {
-        this.#fences.noteRoundTrip(sentAt, time.now)
-        return answer
-      }
-      if (answer?.type === 'outside-fence') fenced.noteOutside(answer, time.now)
-      else {
-        if (!this.#correctClock(answer)) route.push(route.shift() as Host)
-        if (isInDoubt(answer)) fenced.noteDoubt()
-      }
-      if (this.attempts >= route.length) await wait(time, BACKOFF_MS)
+    const fences = new Fences(() => Buffer.from(this.#random.bytes(8)).toString('hex'))
+    fences.setTime(node.nowMs() + fenceErrorMs, time.now)
+    const settings = { n: node.getBucket(target.bucket).settings.n, isAtomic: false, keepsVersions: true }
+    const hedgeGeneration = node.generationOf(target.bucket)
+    const facts: BucketFacts = { settings, mode: undefined, hedgeGeneration, hasFences: true }
+    this.#deps = {
+      fences,
+      busyUntil: new Map(),
+      factsOf: () => facts,
+      hasSeveralAddresses: () => true,
+      number: () => brokenInvariant('a plain write needs no idempotency key'),
     }
-    return null
   }
 
-  #attempt(host: Host, { value, context, delaysMs }: Write, fence: Fence, isBounded: boolean): Promise<Answer> {
-    const { now } = this.#stage.cluster.time
+  /** Returns the success, or else the outcome that the Node client's error would have. */
+  async write(write: Write): Promise<Written | Refusal['outcome']> {
+    const { time } = this.#stage.cluster
+    const { bucket, key } = this.#target
+    const operation: Operation = { op: write.value === null ? 'delete' : 'put', bucket, key }
+    const guard = new WriteGuard(this.#deps, operation)
+    const addresses = {
+      count: () => write.route.length,
+      choose: (except: readonly Host[]): Host | null => {
+        const left = write.route.filter((host) => !except.includes(host))
+        return left.find((host) => !this.#silent.has(host)) ?? left[0] ?? null
+      },
+      aliasesOf: () => [],
+    }
+    const rules = { isWrite: true, guard }
+    const attempts = new Attempts<Host, Written>(newCall(time), rules, addresses, () => this.#random.next())
+    this.attempts = 0
+    this.#silent.clear()
+    let action = attempts.onReady(time.now)
+    while (action.type !== 'succeed') {
+      if (action.type === 'fail') return attempts.outcome
+      if (action.type === 'send') {
+        guard.prepare(attempts.isInDoubt, action.timeoutMs, time.now)
+        action = await this.#attempt(attempts, action, write, operation)
+      } else if (action.type === 'pause') {
+        await wait(time, action.ms)
+        action = attempts.onReady(time.now)
+      } else {
+        invariant(action.type === 'await-abandoned', 'an address is always usable')
+        action = attempts.onAbandonedEnd(await this.#abandoned)
+      }
+    }
+    return action.result
+  }
+
+  async #attempt(
+    attempts: Attempts<Host, Written>,
+    { address: host, timeoutMs }: { readonly address: Host; readonly timeoutMs: number },
+    { value, context, delaysMs, isCutOff }: Write,
+    { hedgeGeneration }: Operation,
+  ): Promise<Action<Host, Written>> {
+    const { time } = this.#stage.cluster
+    const { fences } = this.#deps
+    const sentAt = time.now
+    const delayMs = delaysMs[this.attempts++]
+    const fence = attempts.fenced?.begin(fences.place(sentAt, { timeoutMs, waitMsMax: CALL_MS / 2, delayMs: 0 }))
+    attempts.onSent(sentAt)
+    if (delayMs === undefined && isCutOff) return attempts.onFailure(host, FORBIDDEN, sentAt)
+
     const options = {
       ...this.#target,
-      timeoutMs: ATTEMPT_MS,
-      deadlineMs: Math.ceil(this.#originMs + now + ATTEMPT_MS),
-      fence,
+      timeoutMs,
+      deadlineMs: Math.ceil(this.#originMs + sentAt + timeoutMs),
+      ...(fence && { fence }),
       ...(context && { context }),
-      ...(isBounded && { hedgeGeneration: this.#generation }),
+      ...(hedgeGeneration !== undefined && { hedgeGeneration }),
     }
     const start = (coordinator: Coordinator): Promise<Written | Failure> =>
       value === null
         ? coordinator.delete(options)
         : coordinator.put({ ...options, content: { contentType: '', meta: [], bytes: Buffer.from(value) } })
-    const what = `${value ?? 'delete'} in ${fenceText(fence)}`
-    return this.#send(host, what, delaysMs[this.attempts++] ?? 0, start)
-  }
+    const what = `${value ?? 'delete'} in ${fence ? fenceText(fence) : 'no fence'}`
+    const pending = this.#send(host, what, delayMs ?? 0, timeoutMs, start).then((answer) => {
+      const result = answer?.type === 'stored' || answer?.type === 'deleted' ? answer : refusalOf(answer)
+      this.hasLostAttempt ||= 'ok' in result && result.outcome === 'unknown'
+      return result
+    })
 
-  /** Returns whether the node has refused a deadline that had passed on its clock. */
-  #correctClock(answer: Failure | null): boolean {
-    if (answer === null || rejectionOf(answer) !== 'deadline-passed' || !('nowMs' in answer)) return false
-    this.#originMs = Math.max(this.#originMs, answer.nowMs - this.#stage.cluster.time.now)
-    return true
+    const patienceMs = Math.max(this.#silenceMs, attempts.graceMs(sentAt))
+    const result = await (attempts.mayAbandon ? race([pending, wait(time, patienceMs)]) : pending)
+    if (result === undefined) {
+      this.#silent.add(host)
+      this.#abandoned = pending.then((late) => ('ok' in late ? null : late))
+      return attempts.onSilent(host, time.now)
+    }
+    if ('ok' in result) {
+      if (result.status === undefined) this.#silent.add(host)
+      this.#originMs = Math.max(this.#originMs, (timeOfLateArrival(result) ?? 0) - time.now)
+      return attempts.onFailure(host, result, time.now)
+    }
+    fences.noteRoundTrip(sentAt, time.now)
+    return attempts.onSuccess(result)
   }
 
   /** Reads through the first of these nodes that can. Null if none can. */
   async read(route: readonly Host[], r: 'quorum' | 'all'): Promise<Found | NotFound | null> {
-    const options = { ...this.#target, r, isFresh: true, timeoutMs: ATTEMPT_MS }
+    const options = { ...this.#target, r, isFresh: true, timeoutMs: READ_MS }
     for (const host of route) {
-      const outcome = await this.#send(host, 'get', 0, (coordinator) => coordinator.get(options))
+      const outcome = await this.#send(host, 'get', 0, READ_MS, (coordinator) => coordinator.get(options))
       if (outcome?.type === 'found' || outcome?.type === 'not-found') return outcome
     }
     return null
@@ -140,6 +190,7 @@ export class RetryingClient {
     host: Host,
     what: string,
     delayMs: number,
+    timeoutMs: number,
     start: (coordinator: Coordinator) => Promise<T>,
   ): Promise<T | null> {
     const { trace } = this.#stage
@@ -147,7 +198,7 @@ export class RetryingClient {
     const { process } = host
     const travel = (ms: number): Promise<void> => new Promise((resolve) => process?.after(ms, resolve))
     trace(`retrier → ${host.name} ${bucket}/${key} ${what}`)
-    const outcome = await ask(this.#stage, host, ATTEMPT_MS, async ({ operations }) => {
+    const outcome = await ask(this.#stage, host, timeoutMs, async ({ operations }) => {
       await travel(LATENCY_MS + delayMs)
       const answer = await start(operations)
       await travel(LATENCY_MS)
@@ -158,6 +209,26 @@ export class RetryingClient {
   }
 }
 
-function isInDoubt(answer: Failure | null): boolean {
-  return answer === null || ('outcome' in answer && answer.outcome === 'unknown')
+function newCall(time: { readonly now: number }): Caller {
+  const deadline = time.now + CALL_MS
+  const error = (): Error => new Error('the write has failed')
+  return {
+    timeoutMs: CALL_MS,
+    deadline,
+    isInDoubt: false,
+    get stopped() {
+      return time.now >= deadline ? error() : null
+    },
+    refused: error,
+    exhausted: error,
+    timedOut: error,
+  }
+}
+
+/** The failure as the Node client sees it. No breaker keeps a simulated one from an address, so the round must. */
+function refusalOf(answer: Failure | null): Refusal {
+  if (answer === null) return { ...NO_RESPONSE, code: 'connection-failed', fault: 'cluster' }
+  const keyAhead = answer.type === 'outside-fence' && answer.isKeyAhead
+  const problem = { outcome: 'not-applied', ...answer, code: rejectionOf(answer) ?? answer.type, keyAhead }
+  return { ...failureOf(503, problem), fault: 'cluster' }
 }

@@ -1,8 +1,9 @@
-// Ends an ordinary seed with retried writes. It plays two fixed rounds of stories in the seed's buckets, and then one
+// Ends an ordinary seed with retried writes. It plays three fixed rounds of stories in the seed's buckets, and then one
 // random round for each hold of `story.ts`.
 //
 // It runs after the other faults, because the promise covers only strict writes whose node returns with its disk.
 
+import { REPLICAS_MIN } from '../../clients/client/routing/write-guard.ts'
 import type { SeededRandom } from '../machines/seeded-random.ts'
 import { wait } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'
@@ -18,8 +19,6 @@ interface Round extends Omit<Hold, 'host'> {
   readonly plots: readonly Plot[]
 }
 
-/** With fewer replicas, every quorum includes the silent one, and the Node client does not hedge. */
-const REPLICAS_MIN = 3
 const PLOTS_PER_ROUND = 3
 /** Lets links come up again, and the held attempts spread. */
 const SETTLE_MS = 600
@@ -34,12 +33,18 @@ const SILENCES_MS = [0.5, 2, 20, 60, 60, 60, 300]
 
 const CLIENT: ClientSettings = { clockErrorMs: 0, fenceErrorMs: 0, silenceMs: 20 }
 const SET: Plot = { before: [], held: 'set', after: ['set'], context: 'latest', client: CLIENT, sloppy: false }
-/** First attempts that arrive after the next write: behind their fence, before a fence that is far off, and a delete. */
+/**
+ * First attempts that could arrive after the next write: behind their fence, before a fence that is far off, a delete,
+ * and one whose retry is refused.
+ */
 const OVERTAKEN: readonly Plot[] = [
   SET,
   { ...SET, client: { ...CLIENT, fenceErrorMs: 60_000 } },
   { ...SET, held: 'delete' },
+  { ...SET, client: { ...CLIENT, fenceErrorMs: 60_000 }, isCutOff: true },
 ]
+/** A first attempt that is stored and outlasts its timeout, while its retry is refused. */
+const STRANDED: Plot = { ...SET, after: [], isCutOff: true }
 
 export async function checkRetriedWrites(world: World): Promise<void> {
   const { cluster, plan } = world
@@ -77,6 +82,7 @@ function roundsOf(random: SeededRandom, buckets: readonly string[], hasDisks: bo
   return [
     { at: 'network', isOfRetry: false, durationMs: 1000, buckets, plots: OVERTAKEN },
     { at: 'stored', isOfRetry: false, durationMs: 1000, buckets, plots: [SET] },
+    { at: 'stored', isOfRetry: false, durationMs: 1800, buckets: buckets.slice(0, 1), plots: [STRANDED] },
     ...random.shuffle(HOLDS.filter((at) => at !== 'killed' || hasDisks)).map((at) => ({
       at,
       isOfRetry: random.chance(0.3),
@@ -100,6 +106,7 @@ function plotOf(random: SeededRandom): Plot {
       silenceMs: random.pick(SILENCES_MS),
     },
     ...(random.chance(0.5) && { sloppy: false }),
+    isCutOff: random.chance(0.15),
   }
 }
 

@@ -42,6 +42,8 @@ export interface Script {
   /** Where a write gets its context. With `latest`, it replaces whatever the key holds. */
   readonly context: (typeof CONTEXTS)[number]
   readonly client: ClientSettings
+  /** Whether a proxy refuses the attempts after the one that is held up, so that the write can fail. */
+  readonly isCutOff?: boolean
 }
 
 /** A request reaches its node, and a read its replicas, within about this time. */
@@ -61,9 +63,14 @@ export class Story {
   readonly #stage: Stage
   readonly #random: SeededRandom
   readonly #client: RetryingClient
+  /** The values of the writes that may have been applied, and of those that were reported as not applied. */
   readonly #values: (string | null)[] = []
+  readonly #refused: (string | null)[] = []
   readonly #conflict: 'siblings' | 'lww'
   readonly #mayEvict: boolean
+  /** Whether some write, and the last one that may have been applied, has failed as `unknown`. */
+  #hasDoubt = false
+  #isLastInDoubt = false
   #context: Found['context'] | undefined
 
   constructor(stage: Stage, script: Script) {
@@ -88,7 +95,7 @@ export class Story {
     const route = this.#route(host).toSpliced(isOfRetry ? 1 : 0, 0, host)
     const delaysMs = [...(isOfRetry ? [STORING_MS_MAX] : []), at === 'network' ? durationMs : 0]
     const startedAt = time.now
-    const outcome = await this.#write(this.script.held, route, delaysMs)
+    const outcome = await this.#write(this.script.held, route, delaysMs, this.script.isCutOff)
     this.wasRetried = this.#client.attempts > 1
     this.heldMs = time.now - startedAt
     await this.#check(outcome, host)
@@ -100,15 +107,26 @@ export class Story {
     return !this.excuse && this.#judge(await this.#client.read(this.#route(), 'all'))
   }
 
-  /** Null if the key is no longer checked. */
-  async #write(step: Step, route: readonly Host[], delaysMs: readonly number[] = []): Promise<Stored | Deleted | null> {
+  /** Null if the write fails, or the key is no longer checked. */
+  async #write(
+    step: Step,
+    route: readonly Host[],
+    delaysMs: readonly number[] = [],
+    isCutOff = false,
+  ): Promise<Stored | Deleted | null> {
     if (this.excuse) return null
-    const value = step === 'set' ? `value-${this.#values.length + 1}` : null
+    const value = step === 'set' ? `value-${this.#values.length + this.#refused.length + 1}` : null
     const context = this.#context ?? (this.#conflict === 'siblings' ? 'latest' : undefined)
-    this.#values.push(value)
-    const outcome = await this.#client.write({ value, context, route, delaysMs })
-    if (outcome?.receipt.guarantee === 'strict') return outcome
-    this.excuse = outcome ? 'a write was not strict' : 'a write failed'
+    const outcome = await this.#client.write({ value, context, route, delaysMs, isCutOff })
+    if (outcome === 'not-applied') this.#refused.push(value)
+    else this.#values.push(value)
+    this.#isLastInDoubt = outcome === 'unknown' || (outcome === 'not-applied' && this.#isLastInDoubt)
+    if (typeof outcome === 'string') {
+      this.#hasDoubt ||= outcome === 'unknown'
+      return null
+    }
+    if (outcome.receipt.guarantee === 'strict') return outcome
+    this.excuse = 'a write was not strict'
     return null
   }
 
@@ -121,10 +139,15 @@ export class Story {
   }
 
   #judge(read: Found | NotFound | null): boolean {
-    if (read?.receipt.guarantee !== 'strict') return false
+    // A write in doubt must not undo a later one either, unless the client has lost track of one of its attempts.
+    if (this.#isLastInDoubt || (this.#hasDoubt && this.#client.hasLostAttempt)) this.excuse = 'a write failed'
+    if (this.excuse || read?.receipt.guarantee !== 'strict') return false
     const versions = read.type === 'found' ? read.versions : []
     const shown = versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString())
-    const fault = faultOfRead({ conflict: this.#conflict, mayEvict: this.#mayEvict, values: this.#values }, shown)
+    const fault = faultOfRead(
+      { conflict: this.#conflict, mayEvict: this.#mayEvict, values: this.#values, refused: this.#refused },
+      shown,
+    )
     if (fault) this.faults.push(fault)
     return true
   }

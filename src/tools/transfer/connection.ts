@@ -13,8 +13,7 @@ import { QuorateError, UnavailableError } from '../../clients/client/errors/erro
 import { failureOfResponse, type HttpRequest } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
 import { OTHER_CLUSTER, PROBE_TIMEOUT_MS } from '../../clients/client/routing/probes.ts'
-import { withRetries } from '../../clients/client/routing/retry.ts'
-import { backOff } from '../../clients/client/routing/waits.ts'
+import { backOff, withRetries } from '../../clients/client/routing/retry.ts'
 import { clock } from '../../clients/client/time.ts'
 import { type Route, Topology } from '../../clients/client/routing/topology.ts'
 import { ClusterAgent } from '../command/agent.ts'
@@ -110,7 +109,7 @@ export class Connection implements Cluster, AsyncDisposable {
       }
       const error = new CommandError(failed.map((one) => one.error.message).join('\n'), failed[0]?.error.status)
       if (!failed.some(({ mayPass }) => mayPass)) throw error
-      await backOff(call, round, 0).catch(() => Promise.reject(error))
+      await backOff(call, round).catch(() => Promise.reject(error))
     }
   }
 

@@ -3,6 +3,10 @@
 import { expect, test } from 'vitest'
 import { Backlog } from '../../../src/clients/client/routing/backlog.ts'
 import { Endpoint } from '../../../src/clients/client/routing/endpoint.ts'
+import { failureOf, type Success } from '../../../src/clients/client/operations.ts'
+
+const STORED = { ok: true } as Success
+const LATE = failureOf(409, { code: 'outside-fence' })
 
 function backlogOfTwo() {
   const endpoints = ['http://a', 'http://b'].map((url) => new Endpoint(url, true, {}))
@@ -28,20 +32,20 @@ test('it allows for a new connection to a distant node, also to one that has nev
 test('a large upload proves the bandwidth to its node, until a request is late', () => {
   const { backlog, a, b } = backlogOfTwo()
   backlog.valueBytes = 1_000_000
-  backlog.noteUpload(a, 60_000, 1)
-  backlog.noteUpload(a, 1_000_000, 50_000)
+  backlog.noteResult(a, STORED, 60_000, 1)
+  backlog.noteResult(a, STORED, 1_000_000, 50_000)
   expect(backlog.uploadMs(a)).toBe(2000)
-  for (const ms of [10, 500]) backlog.noteUpload(a, 1_000_000, ms)
+  for (const ms of [10, 500]) backlog.noteResult(a, STORED, 1_000_000, ms)
   expect([a, b].map((endpoint) => backlog.uploadMs(endpoint))).toEqual([20, 2000])
-  backlog.noteLate(a, 100, 200)
+  backlog.noteResult(a, LATE, 100, 200)
   expect(backlog.uploadMs(a)).toBe(2000)
 })
 
 test('a large upload that is late shows a slower link, down to 1 Mbit/s', () => {
   const { backlog, a } = backlogOfTwo()
   backlog.valueBytes = 250_000
-  backlog.noteLate(a, 250_000, 1000)
+  backlog.noteResult(a, LATE, 250_000, 1000)
   expect(backlog.uploadMs(a)).toBe(2000)
-  backlog.noteLate(a, 250_000, 60_000)
+  backlog.noteResult(a, LATE, 250_000, 60_000)
   expect(backlog.uploadMs(a)).toBe(4000)
 })

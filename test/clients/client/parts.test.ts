@@ -6,7 +6,7 @@ import { sendBatch } from '../../../src/clients/client/requests/batch-request.ts
 import { ContextMemory } from '../../../src/clients/client/session/context-memory.ts'
 import { keyId } from '../../../src/clients/client/operations.ts'
 import { NodeClock } from '../../../src/clients/client/requests/node-clock.ts'
-import { NOT_SENT } from '../../../src/clients/client/routing/next-step.ts'
+import { NOT_SENT } from '../../../src/clients/client/operations.ts'
 import { ringOf } from '../../../src/clients/client/routing/ring.ts'
 import { keyHash, partitionOfHash } from '../../../src/core/ring/key-hash.ts'
 

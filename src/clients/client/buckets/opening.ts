@@ -10,7 +10,7 @@ import { AuthError, ConflictError, isConflict, type QuorateError } from '../erro
 import { bucketPath, type JsonReply } from '../transport/http.ts'
 import { SETTINGS_SPREAD_MS } from '../keys/key-operations.ts'
 import { type Fields, isRecord, type Mode } from '../operations.ts'
-import { backOff } from '../routing/waits.ts'
+import { backOff } from '../routing/retry.ts'
 import type { Session } from '../session/session.ts'
 import { canonicalSettings, checkSettingNames, SETTINGS_BY_PRESET, unappliedSettings } from './settings.ts'
 import type { BucketChanges, BucketOptions, WaitOptions } from '../api/types.ts'
@@ -126,7 +126,7 @@ export class BucketOpening<T> {
         // Another process may have created the bucket or written to it, and the node that was asked may not have known yet.
         const mayBeOutdated = retries === 0 && (error instanceof AuthError || isConflict(error, 'bucket-fixed'))
         if (mayBeOutdated) await call.pause(Math.min(SETTINGS_SPREAD_MS, call.timeoutMs / 4))
-        else if (isConflict(error, 'precondition-failed')) await backOff(call, retries, 0)
+        else if (isConflict(error, 'precondition-failed')) await backOff(call, retries)
         else throw error instanceof AuthError && error.code === 'forbidden' ? this.#mayNotCreate(error) : error
       }
     }

@@ -9,8 +9,7 @@ import { type Call, NOTHING_WRITTEN } from '../routing/call.ts'
 import type { Endpoint } from '../routing/endpoint.ts'
 import { QuorateError, UnavailableError } from '../errors/errors.ts'
 import { bucketPath, type HttpRequest, type JsonReply, jsonReplyOf, queryText } from '../transport/http.ts'
-import { type Failure, type Fields, isRecord, malformed, type Mode } from '../operations.ts'
-import { NOT_SENT } from '../routing/next-step.ts'
+import { type Failure, type Fields, isRecord, malformed, type Mode, NOT_SENT } from '../operations.ts'
 import { withRetries } from '../routing/retry.ts'
 import type { Session } from '../session/session.ts'
 import { nodeTimeoutMs } from '../requests/single-request.ts'
@@ -93,7 +92,6 @@ export class PrefixDeletion {
     const isWrite = !this.#job.dryRun
     const send = async (endpoint: Endpoint, timeoutMs: number): Promise<PageReply | Failure> => {
       if (!this.#olderNodes.has(endpoint)) {
-        call.isWriting = isWrite
         const reply = jsonReplyOf(await endpoint.send(this.#requestOf(cursor, endpoint, timeoutMs), timeoutMs))
         if (reply.ok) return pageOf(reply)
         if (!isFromOlderNode(reply)) return reply

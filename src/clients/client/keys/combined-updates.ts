@@ -6,7 +6,6 @@
 // outcome of that run only if the group commits, because only then has the key had the value that it saw.
 
 import { shownKey } from '../arguments.ts'
-import { isLinearizable } from '../session/write-attempts.ts'
 import { atRevision, combined, optionsOf, type Part, partsOf, sendFor } from './combined-writes.ts'
 import { afterConflict } from './conflict-backoff.ts'
 import { deferred } from '../deferred.ts'
@@ -14,7 +13,7 @@ import { isConflict } from '../errors/errors.ts'
 import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
 import type { Combiner, UpdateRun, QueuedJob } from '../session/key-queues.ts'
-import type { Success } from '../operations.ts'
+import { isLinearizable, type Success } from '../operations.ts'
 import type { Session } from '../session/session.ts'
 import { clock, nextTurn } from '../time.ts'
 import { predictedSibling } from '../values/stored-forms.ts'

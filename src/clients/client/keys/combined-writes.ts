@@ -165,7 +165,7 @@ async function cancel(session: Session, call: Call, update: Operation): Promise<
     return 'cancelled'
   } catch (error) {
     if (!(error instanceof QuorateError) || error.code !== 'idempotency-mismatch') throw error
-    call.isInDoubt = true
+    call.setDoubt(true)
     return 'too-late'
   }
 }

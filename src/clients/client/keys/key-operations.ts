@@ -6,12 +6,11 @@
 // another call may have added a value to it that the update has not merged.
 
 import { shown } from '../arguments.ts'
-import { isLinearizable } from '../session/write-attempts.ts'
 import type { Call } from '../routing/call.ts'
 import { ConflictError, isConflict, type Outcome, type QuorateError } from '../errors/errors.ts'
 import { bucketPath, jsonReplyOf } from '../transport/http.ts'
 import { refusesExpiry } from './kept-expiry.ts'
-import { type Failure, keyId, type Operation, type Success } from '../operations.ts'
+import { isLinearizable, type Failure, keyId, type Operation, type Success } from '../operations.ts'
 import { PROBE_TIMEOUT_MS } from '../routing/probes.ts'
 import type { Session } from '../session/session.ts'
 import { isMajority } from '../session/settings-cache.ts'
@@ -114,7 +113,7 @@ export async function replace(session: Session, call: Call, operation: Operation
   if (isLww && result.siblings > 1) {
     // The bucket was deleted and created again as a `siblings` bucket, so the blind write replaced nothing.
     session.settings.forget(bucket)
-    call.isInDoubt = true
+    call.setDoubt(true)
     return write(session, call, { ...operation, context: 'latest' })
   }
   remember(session, operation, id, result, true)

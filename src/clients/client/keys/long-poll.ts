@@ -5,7 +5,7 @@ import { onAbort } from '../abort.ts'
 import { shownKey, timeoutMsOf } from '../arguments.ts'
 import type { Endpoint } from '../routing/endpoint.ts'
 import { type Failure, malformed, type Success } from '../operations.ts'
-import { type Attempts, withRetries } from '../routing/retry.ts'
+import { type Request, withRetries } from '../routing/retry.ts'
 import type { Session } from '../session/session.ts'
 import { sendSingle, UNCHANGED } from '../requests/single-request.ts'
 import { clock } from '../time.ts'
@@ -17,7 +17,7 @@ export interface PollOptions extends WaitOptions {
   readonly failsFast?: boolean
 }
 
-export interface Poll<T> extends Pick<Attempts<T>, 'route'> {
+export interface Poll<T> extends Pick<Request<T>, 'route'> {
   readonly describe: () => string
   /** Sends one attempt. The node may wait for `waitMs`, and then has `timeoutMs` to answer. */
   send(endpoint: Endpoint, waitMs: number, timeoutMs: number, signal: AbortSignal): Promise<T | Failure>

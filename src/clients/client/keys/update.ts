@@ -5,15 +5,14 @@
 // of a new key expects the mode under which it was computed.
 
 import { shownKey } from '../arguments.ts'
-import { isLinearizable } from '../session/write-attempts.ts'
 import type { Call } from '../routing/call.ts'
 import { afterConflict } from './conflict-backoff.ts'
 import { isConflict } from '../errors/errors.ts'
 import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
 import type { Compute, UpdateRun } from '../session/key-queues.ts'
-import type { Mode, Operation, Success } from '../operations.ts'
-import { backOff } from '../routing/waits.ts'
+import { isLinearizable, type Mode, type Operation, type Success } from '../operations.ts'
+import { backOff } from '../routing/retry.ts'
 import type { Session } from '../session/session.ts'
 import { clock } from '../time.ts'
 
@@ -51,7 +50,7 @@ export async function update(
         : isConflict(error, 'too-many-siblings')
       if (!isOutdated && !hasKeptExpiryPassed(error, [next])) throw error
     }
-    if (!isAtomic) await backOff(call, retries, 0)
+    if (!isAtomic) await backOff(call, retries)
     else await afterConflict(call, `update of ${shownKey(put.bucket, put.key)}`, retries, clock.now() - startedAt)
   }
 }

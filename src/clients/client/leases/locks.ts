@@ -105,7 +105,7 @@ export class Locks {
         if (!this.#session.isOutage(error)) throw error
         waiter.holder = null
         waiter.pollsUntil = clock.now() + WATCH_RETRY_MS
-        call.isInDoubt ||= error.outcome === 'unknown'
+        if (error.outcome === 'unknown') call.setDoubt(true)
         failingSince ??= clock.now()
         if (!this.#triesAgain(waiter, error, failingSince))
           throw Object.assign(error, { outcome: call.isInDoubt ? 'unknown' : 'not-applied' })
@@ -131,14 +131,14 @@ export class Locks {
     const session = this.#session
     const put = { op: 'put', bucket, key, ttlMs, content: { bytes: claim, contentType: 'application/json' } } as const
     const sentAt = clock.now()
-    outer.isWriting = true
     try {
-      const result = await session.call(describer(waiter), true, { timeout }, (call) =>
-        create(session, call, put, 'lock'),
-      )
+      const result = await session.call(describer(waiter), true, { timeout }, (call) => {
+        outer.carrier = call
+        return create(session, call, put, 'lock')
+      })
       return result && grantOf(waiter, result, sentAt)
     } finally {
-      outer.isWriting = false
+      outer.carrier = null
     }
   }
 

@@ -5,6 +5,7 @@
 // failed node. So it is proportional to the load, which leaves it small for an ordinary application.
 
 import type { Endpoint } from './endpoint.ts'
+import type { Result } from '../operations.ts'
 import type { Topology } from './topology.ts'
 
 /** A new connection takes two round trips, and the client's estimate of the nodes' time and the request half of one each. */
@@ -42,15 +43,15 @@ export class Backlog {
     return ROUND_TRIPS * distanceMs + Math.max(operations * MS_PER_OPERATION, this.uploadMs(endpoint))
   }
 
-  /** Records that a request with this many bytes of values has succeeded after `ms`. */
-  noteUpload(endpoint: Endpoint, bytes: number, ms: number): void {
-    if (bytes >= PROOF_BYTES_MIN) this.#bytesPerMs.set(endpoint, Math.max(bytes / ms, this.#bandwidthOf(endpoint)))
-  }
-
-  /** Records that such a request has missed its fence or its time limit. The link may be slower than it seemed. */
-  noteLate(endpoint: Endpoint, bytes: number, ms: number): void {
-    const shown = bytes >= PROOF_BYTES_MIN ? Math.max(bytes / ms, BYTES_PER_MS_MIN) : BYTES_PER_MS_ASSUMED
-    this.#bytesPerMs.set(endpoint, Math.min(shown, this.#bandwidthOf(endpoint)))
+  /** Learns from a request with this many bytes of values. One that misses its fence or its time limit may show a slower link. */
+  noteResult(endpoint: Endpoint, result: Result, bytes: number, ms: number): void {
+    const isProof = bytes >= PROOF_BYTES_MIN
+    if (result.ok) {
+      if (isProof) this.#bytesPerMs.set(endpoint, Math.max(bytes / ms, this.#bandwidthOf(endpoint)))
+    } else if (result.code === 'outside-fence' || result.code === 'timeout') {
+      const shown = isProof ? Math.max(bytes / ms, BYTES_PER_MS_MIN) : BYTES_PER_MS_ASSUMED
+      this.#bytesPerMs.set(endpoint, Math.min(shown, this.#bandwidthOf(endpoint)))
+    }
   }
 
   #bandwidthOf(endpoint: Endpoint): number {

@@ -5,6 +5,7 @@
 
 import { AsyncResource } from 'node:async_hooks'
 import { onAbort } from '../abort.ts'
+import type { Attempts } from './attempts.ts'
 import type { Endpoint } from './endpoint.ts'
 import {
   AbortError,
@@ -17,13 +18,16 @@ import {
   UnavailableError,
 } from '../errors/errors.ts'
 import { noClusterAdvice } from './no-cluster.ts'
-import type { Failure } from '../operations.ts'
+import { type Failure, NO_RESPONSE } from '../operations.ts'
 import { clearTimeout, clock, setTimeout } from '../time.ts'
 import { lacksToken, TOKEN_IS_LATE } from '../requests/token-source.ts'
 import type { Topology } from './topology.ts'
 
 /** Ends the message of a write that had no effect. The nodes of all releases use the same words. */
 export const NOTHING_WRITTEN = '; nothing was written'
+
+const NO_DOUBT = { isInDoubt: false, outcome: 'not-applied' } as const
+const DOUBT = { isInDoubt: true, outcome: 'unknown' } as const
 
 export interface CallSpec {
   /** Names the call in error messages. */
@@ -41,22 +45,16 @@ export class Call {
   readonly deadline: number
   /** The error that the caller got when the call timed out or was aborted. Null until then. */
   stopped: QuorateError | null = null
-  /** Whether an earlier attempt of a write may have been applied. */
-  isInDoubt = false
-  /** Whether a write has been sent and not answered. */
-  isWriting = false
-  /** When the latest attempt of a write should have crossed the client's link. Until then, a silence proves nothing. */
-  uploadedAt = 0
-  /** The call that sends the combined write which includes this call's write. It continues if this call stops. */
+  /** The call that sends this call's write, as part of a combined one or for a lock. It continues if this call stops. */
   carrier: Call | null = null
-  /** The address that the current attempt waits for. */
-  waitingFor: Endpoint | null = null
   /** Interrupts what the call is waiting for when it stops. */
   onStop: ((error: QuorateError) => void) | null = null
   readonly #caller = new AsyncResource('QuorateCall')
   readonly #spec: CallSpec
   readonly #topology: Topology
-  #failures: Map<Endpoint, Failure> | null = null
+  /** The latest write of this call. */
+  #write: Pick<Attempts<Endpoint, unknown>, 'isInDoubt' | 'outcome'> = NO_DOUBT
+  readonly #failures = new Map<Endpoint, Failure>()
   #lastAnswer: Failure | null = null
   #reject: (error: unknown) => void = () => {}
 
@@ -65,6 +63,21 @@ export class Call {
     this.#topology = topology
     this.timeoutMs = spec.timeoutMs
     this.deadline = deadline
+  }
+
+  /** Whether a write of this call may have been applied, apart from an attempt that is still awaited. */
+  get isInDoubt(): boolean {
+    return this.#write.isInDoubt
+  }
+
+  /** Makes the call's outcome that of this write. */
+  follow(write: Attempts<Endpoint, unknown>): void {
+    this.#write = write
+  }
+
+  /** Between requests, records whether the call has had an effect that no attempt shows, as in a group. */
+  setDoubt(isInDoubt: boolean): void {
+    this.#write = isInDoubt ? DOUBT : NO_DOUBT
   }
 
   /** A call with the same name and deadline, which only `abort` stops. */
@@ -135,8 +148,14 @@ export class Call {
     this.onStop = null
   }
 
-  record(endpoint: Endpoint, failure: Failure): void {
-    this.#failures ??= new Map()
+  /**
+   * Records the state of an attempt for the call's error: `NO_RESPONSE` while it is open, and null if it ends without a
+   * failure. A node's answer says more than the silence of a later attempt, so only another failure replaces it.
+   */
+  record(endpoint: Endpoint, failure: Failure | null): void {
+    const earlier = this.#failures.get(endpoint)
+    if (failure === null && earlier === NO_RESPONSE) this.#failures.delete(endpoint)
+    if (failure === null || (failure.code === 'timeout' && earlier?.status !== undefined)) return
     this.#failures.set(endpoint, failure)
     if (failure.problem !== undefined) this.#lastAnswer = failure
   }
@@ -177,7 +196,7 @@ export class Call {
   }
 
   get #mayApply(): boolean {
-    return this.isInDoubt || this.isWriting || this.carrier !== null
+    return this.#write.outcome === 'unknown' || this.carrier !== null
   }
 
   #outcomeText(): string {
@@ -190,19 +209,11 @@ export class Call {
     const sender = this.carrier ?? this
     const attempts = this.#topology.endpoints.flatMap((endpoint): Attempt[] => {
       const skipped = endpoint.isUsable(now) ? undefined : (endpoint.lastFailure ?? NO_RESPONSE)
-      const failure = endpoint === sender.waitingFor ? NO_RESPONSE : (sender.#failures?.get(endpoint) ?? skipped)
+      const failure = sender.#failures.get(endpoint) ?? skipped
       if (failure === undefined) return []
       return [{ url: endpoint.url, node: endpoint.name, code: failure.code, message: this.#explain(failure) }]
     })
     const outcome = this.#mayApply ? 'unknown' : 'not-applied'
     return { attempts, outcome: this.#spec.isWrite ? outcome : undefined }
   }
-}
-
-export const NO_RESPONSE: Failure = {
-  ok: false,
-  code: 'timeout',
-  message: 'no response yet',
-  outcome: 'unknown',
-  fault: 'node',
 }

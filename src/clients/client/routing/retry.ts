@@ -1,199 +1,78 @@
-// Runs the attempts of one request: each usable address once, then a backoff, then all of them again, until the call's
-// deadline leaves no room for more. `next-step.ts` decides what follows a failed attempt.
-//
-// An attempt at a silent address may be left behind, and is then said to be hedged. A read takes whichever answer comes
-// first. A write leaves behind only an attempt that cannot undo its retry (`hedged-writes.ts`), and then awaits the retry.
+// Carries out the actions of `attempts.ts` with the client's connections and timers.
 
-import { type Call, NO_RESPONSE } from './call.ts'
+import {
+  type Action,
+  Attempts,
+  backoffMs,
+  isFaultOfAddress,
+  MARGIN_MS,
+  type Rules,
+  timeOfLateArrival,
+} from './attempts.ts'
+import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
-import { decide, type FailedAttempt, isFaultOfAddress, NOT_SENT, type Step, timeOfLateArrival } from './next-step.ts'
-import type { Failure } from '../operations.ts'
+import { type Failure, NO_RESPONSE, NOT_SENT } from '../operations.ts'
 import { clock } from '../time.ts'
+import { isTlsFailure } from '../errors/tls-failures.ts'
 import type { Route, Topology } from './topology.ts'
-import { backOff, untilUsable } from './waits.ts'
 
-/**
- * An attempt gets a third of the call's timeout, so that two silent nodes do not use it up, within these bounds. The
- * upper bound doubles after each attempt that timed out, in case the request needs that long.
- */
-const ATTEMPT_MS_MIN = 100
-const ATTEMPT_MS_MAX = 5000
-/** How often an attempt at a silent address checks whether the client's link is still congested. */
-const CONGESTION_CHECK_MS = 50
-
-export interface Attempts<T> {
+export interface Request<T> extends Rules {
   readonly route: Route | null
-  readonly isWrite: boolean
-  /** Whether a second attempt of a read may start while the first waits for a silent address (`hedges.ts`). */
+  /** Whether the request may leave an address that falls silent (`hedges.ts`). */
   readonly isHedged?: boolean
-  /** The rules for hedging a write. Without them, it is not hedged. */
-  readonly write?: WriteRules | null
-  send(endpoint: Endpoint, timeoutMs: number): Promise<T | Failure>
-  /** Overrides what follows a failure. */
-  readonly onFailure?: ((failure: Failure) => Extract<Step, 'again' | 'later' | 'fail'> | undefined) | undefined
+  /** Whether `send` queues the attempt, and tells `attempts` when it leaves. */
+  readonly isQueued?: boolean
+  send(endpoint: Endpoint, timeoutMs: number, attempts: Attempts<Endpoint, T>): Promise<T | Failure>
 }
 
-export interface WriteRules {
-  /** Whether the attempt that was just sent may be left behind. */
-  readonly mayBeHedged: boolean
-  /** Whether the success of the attempt that was left behind is the write's result, although its retries have failed. */
-  readonly takesHedgedResult: boolean
-  /** How long the next attempt must wait. */
-  delayMs(): number
-  /** How long it is until the attempt that was just sent may be retried. */
-  graceMs(): number
-  noteHedged(): void
-}
-
-export function withRetries<T extends { readonly ok: true }>(
+export async function withRetries<T extends { readonly ok: true }>(
   topology: Topology,
   call: Call,
-  attempts: Attempts<T>,
+  request: Request<T>,
 ): Promise<T> {
-  return new Retries(topology, call, attempts).run()
-}
+  const attempts = new Attempts<Endpoint, T>(call, request, topology.addressesFor(request.route), Math.random)
+  if (request.isWrite) call.follow(attempts)
+  /** The success of the attempt that was last abandoned, or null if it fails. */
+  let abandoned: Promise<T | null> | null = null
 
-class Retries<T extends { readonly ok: true }> {
-  readonly #topology: Topology
-  readonly #call: Call
-  readonly #attempts: Attempts<T>
-  /** The addresses that this round passes over. */
-  #tried: Endpoint[] = []
-  /** The longest `Retry-After` of this round. */
-  #retryAfterMs = 0
-  #backoffs = 0
-  #attemptMsMax = ATTEMPT_MS_MAX
-  /** The success of the attempt that was last left behind, or null if it fails. */
-  #hedged: Promise<T | null> | null = null
-
-  constructor(topology: Topology, call: Call, attempts: Attempts<T>) {
-    this.#topology = topology
-    this.#call = call
-    this.#attempts = attempts
+  const send = async (endpoint: Endpoint, timeoutMs: number): Promise<Action<Endpoint, T>> => {
+    call.record(endpoint, NO_RESPONSE)
+    if (request.isQueued !== true) attempts.onSent(0)
+    const sent = request.send(endpoint, timeoutMs, attempts)
+    const answer = abandoned && !request.isWrite ? Promise.race([abandoned.then((one) => one ?? sent), sent]) : sent
+    const result = await (request.isHedged === true ? topology.unlessSilent(endpoint, answer, attempts) : answer)
+    if (result === null) {
+      abandoned = successOf(endpoint, answer)
+      return attempts.onSilent(endpoint, clock.now())
+    }
+    call.record(endpoint, result.ok || result === NOT_SENT ? null : result)
+    if (result.ok) {
+      endpoint.succeeded()
+      return attempts.onSuccess(result)
+    }
+    if (attempts.opensBreaker(result)) endpoint.failed(result)
+    endpoint.clock.hasPassed(timeOfLateArrival(result) ?? 0)
+    return attempts.onFailure(endpoint, result, clock.now())
   }
 
-  async run(): Promise<T> {
-    const call = this.#call
-    const { route, write } = this.#attempts
+  let action = attempts.onReady(clock.now())
+  while (action.type !== 'succeed') {
+    if (action.type === 'fail') throw action.error
     try {
-      for (;;) {
-        const delayMs = write?.delayMs() ?? 0
-        if (delayMs > 0 && call.stopped === null) await call.pause(Math.ceil(delayMs))
-        call.throwIfStopped()
-        const now = clock.now()
-        const endpoint = this.#topology.choose(route, this.#tried, now)
-        const success = await (endpoint === null ? this.#nextRound(now) : this.#attempt(endpoint, now))
-        if (success !== null) return success
+      if (action.type === 'send') action = await send(action.address, action.timeoutMs)
+      else if (action.type === 'await-abandoned') action = attempts.onAbandonedEnd(await abandoned)
+      else {
+        await (action.type === 'pause' ? call.pause(action.ms) : untilUsable(topology, call, clock.now()))
+        action = attempts.onReady(clock.now())
       }
     } catch (error) {
-      // A write in doubt keeps its place in the key's queue until the attempt that was left behind has ended.
-      const success = write && call.isInDoubt ? await this.#hedged : null
-      if (success !== null && write?.takesHedgedResult === true) return success
-      throw error
+      action = attempts.onError(error)
     }
   }
-
-  async #nextRound(now: number): Promise<null> {
-    if (this.#tried.length === 0) await untilUsable(this.#topology, this.#call, now)
-    else await backOff(this.#call, this.#backoffs++, this.#retryAfterMs)
-    this.#tried = []
-    this.#retryAfterMs = 0
-    return null
-  }
-
-  /** Makes one attempt. Returns null if another must follow, and throws if the call has failed. */
-  async #attempt(endpoint: Endpoint, now: number): Promise<T | null> {
-    const call = this.#call
-    const leftMs = call.deadline - now
-    const isOnlyAddress = this.#topology.endpoints.length === 1
-    const thirdMs = Math.min(this.#attemptMsMax, Math.max(ATTEMPT_MS_MIN, call.timeoutMs / 3))
-    const isLast = isOnlyAddress || leftMs <= thirdMs
-    const timeoutMs = Math.max(1, Math.ceil(isLast ? leftMs : thirdMs))
-
-    call.waitingFor = endpoint
-    const answer = this.#orEarlierRead(this.#attempts.send(endpoint, timeoutMs))
-    const result = await (isOnlyAddress ? answer : this.#unlessSilent(endpoint, answer))
-    call.isWriting = false
-    if (result === null) this.#leaveBehind(endpoint, answer)
-    else if (!result.ok) await this.#follow(endpoint, { failure: result, timeoutMs, isLast, isOnlyAddress })
-    else {
-      call.waitingFor = null
-      endpoint.succeeded()
-      return result
-    }
-    return null
-  }
-
-  // ── hedging ──────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  /** Lets a read that was left behind still answer the call. */
-  #orEarlierRead(sent: Promise<T | Failure>): Promise<T | Failure> {
-    if (this.#hedged === null || this.#attempts.isWrite) return sent
-    return Promise.race([this.#hedged.then((success) => success ?? sent), sent])
-  }
-
-  /** The answer, or null if the address falls silent and the attempt may be hedged. */
-  #unlessSilent(endpoint: Endpoint, answer: Promise<T | Failure>): Promise<T | Failure | null> {
-    const { isHedged, isWrite, write } = this.#attempts
-    if (isHedged !== true && write?.mayBeHedged !== true) return answer
-    // A write that has not left the sender's queue is withdrawn from it instead.
-    const mayHedge = (): boolean => (!isWrite || this.#call.isWriting) && this.#topology.hasOther(endpoint, this.#tried)
-    const graceMs = (): number =>
-      Math.max(write?.graceMs() ?? 0, this.#topology.isCongested(endpoint) ? CONGESTION_CHECK_MS : 0)
-    return this.#topology.hedges.unlessSilent(endpoint, answer, mayHedge, graceMs)
-  }
-
-  #leaveBehind(endpoint: Endpoint, answer: Promise<T | Failure>): void {
-    this.#call.record(endpoint, NO_RESPONSE)
-    this.#call.isInDoubt ||= this.#attempts.isWrite
-    this.#attempts.write?.noteHedged()
-    this.#tried.push(endpoint)
-    this.#hedged = successOf(endpoint, answer)
-  }
-
-  // ── failures ─────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  async #follow(endpoint: Endpoint, attempt: FailedAttempt): Promise<void> {
-    const call = this.#call
-    const { failure } = attempt
-    const { step, opensBreaker, asksCaller } = decide(attempt)
-    call.isInDoubt ||= this.#attempts.isWrite && failure.outcome === 'unknown'
-    if (opensBreaker) endpoint.failed(failure)
-    if (step !== 'time-out') this.#learnFrom(endpoint, failure)
-
-    const override = asksCaller ? this.#attempts.onFailure?.(failure) : undefined
-    switch (override ?? step) {
-      case 'choose':
-        return
-      case 'elsewhere':
-        this.#tried.push(endpoint)
-        this.#retryAfterMs = Math.max(this.#retryAfterMs, failure.retryAfterMs ?? 0)
-        return
-      case 'again':
-        this.#tried = []
-        return
-      case 'later':
-        return backOff(call, this.#backoffs++, 0)
-      case 'fail':
-        throw call.refused(failure)
-      case 'time-out':
-        throw call.timedOut()
-    }
-  }
-
-  /** Records what a failure means for later attempts, and for the call's error. */
-  #learnFrom(endpoint: Endpoint, failure: Failure): void {
-    this.#call.waitingFor = null
-    if (failure !== NOT_SENT) this.#call.record(endpoint, failure)
-    const nodeMs = timeOfLateArrival(failure)
-    if (nodeMs !== null) endpoint.clock.hasPassed(nodeMs)
-    if (failure.code !== 'timeout') return
-    this.#attemptMsMax *= 2
-    this.#tried.push(...this.#topology.aliasesOf(endpoint))
-  }
+  return action.result
 }
 
-/** The result of an attempt that was left behind, or null if it fails. Its failure still opens the breaker. */
+/** The result of an abandoned attempt, or null if it fails. Its failure still opens the breaker. */
 async function successOf<T extends { readonly ok: true }>(
   endpoint: Endpoint,
   attempt: Promise<T | Failure>,
@@ -203,4 +82,41 @@ async function successOf<T extends { readonly ok: true }>(
   if (result.ok) return result
   if (isFaultOfAddress(result)) endpoint.failed(result)
   return null
+}
+
+/** Waits before the call repeats work of several requests. */
+export async function backOff(call: Call, waits: number): Promise<void> {
+  const ms = backoffMs(waits, call.deadline - clock.now(), 0, Math.random())
+  if (ms === null) throw call.exhausted()
+  await call.pause(ms)
+}
+
+/** Waits until a probe ends or a breaker lets one through. Throws the call's error if waiting cannot help. */
+async function untilUsable(topology: Topology, call: Call, now: number): Promise<void> {
+  const { endpoints, probes, seeds } = topology
+  // The token function may return a valid token by now. So after a refusal that predates this call, wait for one more
+  // probe if there is time.
+  const awaitsProbe = ({ failedAt, openUntil }: Endpoint): boolean =>
+    topology.tokens !== null && failedAt < call.deadline - call.timeoutMs && openUntil < call.deadline - MARGIN_MS
+  const refusal = seeds.find((seed) => seed.lastFailure?.fault === 'request' && !awaitsProbe(seed))?.lastFailure
+  if (refusal && probes.length === 0) throw call.refused(refusal)
+  const first = seeds[0]
+  // While a cluster moves to TLS, some addresses are refused. If all are, the URLs are wrong.
+  if (first?.lastFailure && endpoints.every(isMisaddressed)) {
+    if (first.lastFailure.code === 'tls-required') throw call.refused(first.lastFailure)
+    const { cause, message } = first.lastFailure
+    const failure = { ...NOT_SENT, code: 'unavailable', message: `${first.url}: ${message}`, cause }
+    if (probes.length === 0) throw call.refused(failure)
+  }
+  const leftMs = call.deadline - now - MARGIN_MS
+  const waitMs = Math.min(...endpoints.map(({ openUntil }) => (openUntil > now ? openUntil - now : Infinity)))
+  if (probes.length === 0 && waitMs >= leftMs) throw call.exhausted()
+  if (now >= call.deadline) throw call.timedOut()
+  await call.pause(Math.ceil(Math.min(waitMs, call.timeoutMs)), probes)
+}
+
+/** Whether the address last failed because of its scheme, its port or its certificate, which no retry changes. */
+function isMisaddressed({ lastFailure }: Endpoint): boolean {
+  if (lastFailure === null) return false
+  return lastFailure.code === 'tls-required' || lastFailure.isWrongPort === true || isTlsFailure(lastFailure.code)
 }

@@ -11,11 +11,11 @@
 // an IP address. When one falls silent, each of the others counts as silent until it answers a probe.
 
 import { randomBytes } from 'node:crypto'
+import type { Addresses, Attempts } from './attempts.ts'
 import { Affinity } from './affinity.ts'
 import { timeoutMsOf } from '../arguments.ts'
 import { Endpoint, type EndpointOptions } from './endpoint.ts'
 import { Fences } from './fences.ts'
-import { HedgedWrites } from './hedged-writes.ts'
 import { Hedges } from './hedges.ts'
 import type { Failure } from '../operations.ts'
 import { type JsonReply, jsonReplyOf } from '../transport/http.ts'
@@ -38,6 +38,8 @@ const REFRESH_MS_AFTER_FAILURE = 1000
 /** The refresh interval while a member is reported as slow, or may be soon. */
 const REFRESH_MS_WHILE_SLOW = 3000
 const REFRESH_MS_MIN = 250
+/** How often an attempt at a silent address checks whether the client's link is still congested. */
+const CONGESTION_CHECK_MS = 50
 
 /** What decides where an operation goes. */
 export interface Route {
@@ -54,7 +56,6 @@ export interface Route {
 export class Topology {
   readonly seeds: readonly Endpoint[]
   readonly hedges: Hedges = new Hedges()
-  readonly hedgedWrites: HedgedWrites = new HedgedWrites()
   readonly fences: Fences = new Fences(() => randomBytes(8).toString('hex'))
   /** The source of tokens. Null unless the `token` option is a function. */
   readonly tokens: TokenSource | null
@@ -140,6 +141,14 @@ export class Topology {
     return chosen
   }
 
+  addressesFor(route: Route | null): Addresses<Endpoint> {
+    return {
+      count: () => this.#endpoints.length,
+      choose: (except, now) => this.choose(route, except, now),
+      aliasesOf: (endpoint) => this.aliasesOf(endpoint),
+    }
+  }
+
   /** The names of a key's primary replicas. There are none until the ring is loaded, which this call starts. */
   primariesOf({ bucket, key, n }: Route): readonly string[] {
     if (n === undefined) return []
@@ -179,12 +188,15 @@ export class Topology {
     )
   }
 
-  /**
-   * Whether a silent address may only be waiting for the client's own link. A response that has been arriving for longer
-   * than the silence shows that this link is full.
-   */
-  isCongested(silent: Endpoint): boolean {
-    return this.#endpoints.some((one) => one.isReceivingSince(one === silent ? Infinity : silent.silence.beganAt))
+  /** Resolves with the answer, or earlier with null if the address falls silent and the attempt may be abandoned. */
+  unlessSilent<T>(endpoint: Endpoint, answer: Promise<T>, attempts: Attempts<Endpoint, unknown>): Promise<T | null> {
+    if (this.#endpoints.length === 1) return answer
+    const mayHedge = (): boolean => attempts.mayAbandon && this.hasOther(endpoint, attempts.tried)
+    // A response that has been arriving for longer than the silence shows that the client's own link is full.
+    const isCongested = (): boolean =>
+      this.#endpoints.some((one) => one.isReceivingSince(one === endpoint ? Infinity : endpoint.silence.beganAt))
+    const graceMs = (): number => Math.max(attempts.graceMs(clock.now()), isCongested() ? CONGESTION_CHECK_MS : 0)
+    return this.hedges.unlessSilent(endpoint, answer, mayHedge, graceMs)
   }
 
   readonly #probeQuiet = (endpoint: Endpoint): Promise<number> | null =>

@@ -3,22 +3,23 @@
 
 import { inClientTerms } from './advice.ts'
 import { invalid, timeoutMsOf } from '../arguments.ts'
-import { isLinearizable, WriteAttempts } from './write-attempts.ts'
 import { Call, type CallSpec } from '../routing/call.ts'
 import { ContextMemory } from './context-memory.ts'
 import { AuthError, ClosedError, type QuorateError, UnavailableError } from '../errors/errors.ts'
 import { HotReads } from '../routing/hot-reads.ts'
 import { type HttpRequest, type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import { KeyQueues } from './key-queues.ts'
-import type { Operation, Success } from '../operations.ts'
-import { type Attempts, withRetries } from '../routing/retry.ts'
+import { isLinearizable, type Operation, type Success } from '../operations.ts'
+import { type Request, withRetries } from '../routing/retry.ts'
 import { Sender } from '../routing/sender.ts'
 import { isMajority, type KnownSettings, needsAllReplicas, SettingsCache } from './settings-cache.ts'
 import { parseReceipt } from '../requests/single-request.ts'
 import { lacksToken } from '../requests/token-source.ts'
+import { clock } from '../time.ts'
 import { Topology } from '../routing/topology.ts'
 import type { ClientOptions, Receipt, WaitOptions } from '../api/types.ts'
 import { Warnings } from '../warnings.ts'
+import { type GuardDeps, WriteGuard } from '../routing/write-guard.ts'
 import { WriteNumbers } from './write-numbers.ts'
 
 const TIMEOUT_MS_DEFAULT = 10_000
@@ -40,6 +41,7 @@ export class Session {
   readonly timeoutMs: number
   readonly #batches: boolean
   readonly #sender: Sender
+  readonly #guardDeps: GuardDeps
   readonly #hotReads = new HotReads()
   #calls = 0
   #isContinuing = false
@@ -54,6 +56,13 @@ export class Session {
     this.#batches = options.batch ?? true
     this.warnings = new Warnings(options.warnings ?? true)
     this.#sender = new Sender(this.#batches, this.topology)
+    this.#guardDeps = {
+      fences: this.topology.fences,
+      busyUntil: new Map(),
+      factsOf: (bucket) => this.settings.factsOf(bucket),
+      hasSeveralAddresses: () => this.topology.endpoints.length > 1,
+      number: (bucket, key) => this.writeNumbers.begin(bucket, [key]),
+    }
   }
 
   /** Forgets what the client knows about one bucket, or about all. */
@@ -137,33 +146,35 @@ export class Session {
     if (--this.#calls === 0) this.#onIdle?.()
   }
 
-  async execute(call: Call, operation: Operation, onFailure?: Attempts<Success>['onFailure']): Promise<Success> {
+  async execute(call: Call, operation: Operation, onFailure?: Request<Success>['onFailure']): Promise<Success> {
     const { op, bucket, key } = operation
     const isHot = op === 'get' && this.#hotReads.note(bucket, key)
     const settings = this.settings.known(bucket)
     const stays = this.topology.discovers && staysWithSilentPrimary(operation, settings)
-    const write = op === 'get' ? null : new WriteAttempts(this, call, operation, stays)
+    const guard = op === 'get' ? null : new WriteGuard(this.#guardDeps, operation)
     // Puts and deletes expect the mode that the client last saw, so that they cannot recreate a deleted bucket. Other
     // writes need a certain mode, so a deleted bucket refuses them anyway.
     const followsMode = (op === 'put' || op === 'delete') && operation.expectConflict === undefined
-    const send: Attempts<Success>['send'] = (endpoint, timeoutMs) => {
-      const fenced = write?.prepare(timeoutMs) ?? null
+    const send: Request<Success>['send'] = (endpoint, timeoutMs, attempts) => {
+      const refusal = guard?.prepare(attempts.isInDoubt, timeoutMs, clock.now())
+      if (refusal) throw call.refused(refusal)
       const expectConflict = followsMode ? this.settings.modeOf(bucket) : undefined
       const sent = expectConflict ? { ...operation, expectConflict } : operation
-      return this.#sender.send(endpoint, call, sent, timeoutMs, fenced)
+      return this.#sender.send(endpoint, call, sent, timeoutMs, attempts)
     }
-    const attempts: Attempts<Success> = {
+    const request: Request<Success> = {
       route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings), stays },
       isWrite: op !== 'get',
-      isHedged: op === 'get' && operation.leaseMs === undefined && !stays,
-      write,
-      send: (endpoint, timeoutMs) =>
-        write?.needsSettings === true
-          ? write.loadSettings(endpoint, timeoutMs).then((failure) => failure ?? send(endpoint, timeoutMs))
-          : send(endpoint, timeoutMs),
+      isHedged: !stays && (op !== 'get' || operation.leaseMs === undefined),
+      isQueued: true,
+      guard,
+      send: (endpoint, timeoutMs, attempts) =>
+        attempts.isInDoubt && guard?.needsSettings === true
+          ? this.settings
+              .load(bucket, endpoint, timeoutMs)
+              .then((failure) => failure ?? send(endpoint, timeoutMs, attempts))
+          : send(endpoint, timeoutMs, attempts),
       onFailure: (failure) => {
-        const step = write?.noteFailure(failure)
-        if (step !== undefined) return step
         if (failure.code === 'precondition-failed') this.#noteCondition(bucket, parseReceipt(failure.receipt))
         if (failure.code !== 'wrong-bucket-mode') return onFailure?.(failure)
         if (failure.problem?.['configured'] !== true) return 'fail'
@@ -174,9 +185,9 @@ export class Session {
     }
     let result: Success
     try {
-      result = await withRetries(this.topology, call, attempts)
+      result = await withRetries(this.topology, call, request)
     } finally {
-      write?.end()
+      guard?.end()
     }
     if ((operation.ifMatch ?? operation.ifNoneMatch) !== undefined) this.#noteCondition(bucket, result.receipt)
     const isAtomic = isLinearizable(result)
@@ -202,10 +213,7 @@ export class Session {
       route: null,
       isWrite,
       isHedged: !isWrite,
-      async send(endpoint, timeoutMs) {
-        call.isWriting = isWrite
-        return jsonReplyOf(await endpoint.send(request(timeoutMs), timeoutMs))
-      },
+      send: async (endpoint, timeoutMs) => jsonReplyOf(await endpoint.send(request(timeoutMs), timeoutMs)),
     })
   }
 

@@ -1,6 +1,6 @@
 // Caches the bucket settings that decide how the client routes and writes. Without them a call goes to any node and
 // writes with `latest`, which is right in every bucket; only the retry of a write must wait for them (see
-// `session/write-attempts.ts`).
+// `routing/write-guard.ts`).
 //
 // A deleted bucket shows the default settings, and its first write would make them permanent. So the cache keeps the last mode other
 // than the default, and writes expect that mode until a node reports that the bucket was created with another.
@@ -11,6 +11,7 @@ import { bucketPath, type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import type { Failure, Fields, Mode } from '../operations.ts'
 import { clock } from '../time.ts'
 import type { Topology } from '../routing/topology.ts'
+import type { BucketFacts } from '../routing/write-guard.ts'
 
 const BUCKETS_MAX = 4096
 const FRESH_MS = 30_000
@@ -24,14 +25,15 @@ export interface KnownSettings {
   /** The default R and W, as the node reports them. */
   readonly r: unknown
   readonly w: unknown
-  readonly isSiblings: boolean
+  /** Whether the mode is `siblings` or `lww`. */
+  readonly keepsVersions: boolean
   readonly isLww: boolean
   readonly isAtomic: boolean
   readonly evicts: boolean
   readonly localCacheMs: number
 }
 
-interface Cached {
+interface Cached extends BucketFacts {
   settings: KnownSettings | undefined
   mode: Mode | undefined
   lookUpAt: number
@@ -39,10 +41,6 @@ interface Cached {
   combines?: number | null
   /** Whether the last lookup had the header `Quorate-Narrows`. */
   narrows?: boolean
-  /** The bucket's generation, if the last lookup had the header `Quorate-Hedges`. */
-  hedgeGeneration?: number | undefined
-  /** Whether the last lookup had the header `Quorate-Fences`. */
-  hasFences?: boolean | undefined
   /** The first lookup, while it is in progress. */
   first: Promise<void> | null
 }
@@ -87,25 +85,8 @@ export class SettingsCache {
     return this.combinedValueBytesMax(bucket) !== null && this.#buckets.get(bucket)?.narrows === true
   }
 
-  /** The bucket generation that a hedged write must name. Undefined unless all members check it. */
-  hedgeGenerationOf(bucket: string): number | undefined {
-    return this.#buckets.get(bucket)?.hedgeGeneration
-  }
-
-  noteHedgeGeneration(bucket: string, generation: number | undefined): void {
-    const cached = this.#buckets.get(bucket)
-    if (cached !== undefined) cached.hedgeGeneration = generation
-  }
-
-  /** Whether the bucket's mode has fences, and all members take them. */
-  takesFences(bucket: string): boolean {
-    const { hasFences, settings } = this.#buckets.get(bucket) ?? {}
-    return hasFences === true && (settings?.isSiblings === true || settings?.isLww === true)
-  }
-
-  noteFencesRefused(bucket: string): void {
-    const cached = this.#buckets.get(bucket)
-    if (cached !== undefined) cached.hasFences = false
+  factsOf(bucket: string): BucketFacts | undefined {
+    return this.#buckets.get(bucket)
   }
 
   noteCombiningRefused(bucket: string): void {
@@ -207,7 +188,7 @@ export class SettingsCache {
       n,
       r,
       w,
-      isSiblings: conflict === 'siblings',
+      keepsVersions: conflict === 'siblings' || conflict === 'lww',
       isLww: conflict === 'lww',
       isAtomic: conflict === 'atomic',
       evicts: eviction === true,

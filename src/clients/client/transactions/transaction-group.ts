@@ -13,7 +13,7 @@ import { shown } from '../arguments.ts'
 import type { Call } from '../routing/call.ts'
 import { QuorateError } from '../errors/errors.ts'
 import type { Operation, Success } from '../operations.ts'
-import { estimatedBytes } from '../routing/sender.ts'
+import { estimatedBytes } from '../requests/forms.ts'
 import type { Session } from '../session/session.ts'
 import { clearTimeout, clock, setTimeout } from '../time.ts'
 import { type Lane, Lanes } from './transaction-lanes.ts'
@@ -332,11 +332,11 @@ async function commitTurns(
   for (const turn of turns.slice(sent.length)) turn.runAgain('not-sent')
   if (sent.length === 0) return
   const writers = sent.filter(({ draft }) => draft.writes.length > 0)
-  for (const { call } of writers) call.isInDoubt = true
+  for (const { call } of writers) call.setDoubt(true)
   try {
     const verdict = await send(session, bucket, sent).finally(() => onAnswer(sent))
     for (const turn of sent) {
-      turn.call.isInDoubt &&= verdict === 'committed'
+      if (verdict !== 'committed') turn.call.setDoubt(false)
       if (verdict === 'committed') turn.committed()
       else if (verdict === 'conflict') turn.runAgain(verdict)
       else turn.goAlone()
@@ -344,7 +344,7 @@ async function commitTurns(
   } catch (error) {
     const isRefusal = error instanceof QuorateError && error.outcome === 'not-applied'
     for (const turn of sent) {
-      turn.call.isInDoubt &&= !isRefusal
+      if (isRefusal) turn.call.setDoubt(false)
       if (turn.draft.writes.length > 0) turn.fail(error)
       else turn.goAlone()
     }

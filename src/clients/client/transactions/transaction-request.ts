@@ -115,7 +115,7 @@ async function cancel(
 ): Promise<'cancelled' | 'too-late'> {
   const checks: Operation[] = [{ op: 'get', bucket, key, ifMatch: '*' }]
   const operations: Operation[] = [{ op: 'delete', bucket, key, ifNoneMatch: '*' }]
-  call.isInDoubt = true
+  call.setDoubt(true)
   try {
     await sendTransaction(session, call, { bucket, checks, operations, write, isCancellation: true })
   } catch (error) {
@@ -169,7 +169,6 @@ export async function sendTransaction(
           if (call.isInDoubt) headers['quorate-retry-age'] = String(Math.ceil(clock.now() - write.firstAt))
           else write.firstAt = clock.now()
         }
-        call.isWriting = isWrite
         const response = await endpoint.send({ ...request, headers }, timeoutMs)
         if (!response.ok) return response
         if (response.status !== 200) return explained(failureOfResponse(response), all)
@@ -186,9 +185,9 @@ export async function sendTransaction(
         // If even the cancellation is refused, as for a missing scope, every copy of the commit is refused too.
         const refusesAll =
           isCancellation && fault === 'request' && code !== 'idempotency-mismatch' && outcome === 'not-applied'
-        if (VERDICTS.includes(code) || refusesAll) call.isInDoubt = false
         if (code === 'wrong-bucket-mode' && problem?.['configured'] === true)
           session.settings.noteMode(bucket, problem['conflict'])
+        if (VERDICTS.includes(code) || refusesAll) return 'fail-for-good'
         const isRefused = problem !== undefined && !call.isInDoubt
         return code === 'retry-too-old' || (failsFast && isRefused) ? 'fail' : undefined
       },

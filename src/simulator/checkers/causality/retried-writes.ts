@@ -1,5 +1,6 @@
 // Checks a key whose writes follow one another, and may each have been sent more than once. A strict read shows only the
-// last write: no attempt of an earlier one brings its value back, or removes the later value (G4, G6, G16).
+// last write: no attempt of an earlier one brings its value back, or removes the later value (G4, G6, G16). It never
+// shows a write that the client reported as not applied (G10).
 
 import type { Violation } from '../../reports/violation.ts'
 
@@ -7,15 +8,19 @@ export interface SequentialWrites {
   readonly conflict: 'siblings' | 'lww'
   /** Whether a miss may be the result of eviction. */
   readonly mayEvict: boolean
-  /** The values of the writes, oldest first. Null stands for a delete. All were acknowledged as strict. */
+  /** The values of the writes, oldest first. Null stands for a delete. The last was acknowledged as strict. */
   readonly values: readonly (string | null)[]
+  /** The values of the writes that were reported as not applied. */
+  readonly refused?: readonly (string | null)[]
 }
 
 /** Returns what is wrong with the values of a strict read that began after the last write, or null. */
 export function faultOfRead(
-  { conflict, mayEvict, values }: SequentialWrites,
+  { conflict, mayEvict, values, refused = [] }: SequentialWrites,
   shown: readonly string[],
 ): Omit<Violation, 'at'> | null {
+  const applied = shown.find((value) => refused.includes(value))
+  if (applied !== undefined) return { guarantee: 'G10', what: `${applied} is there, although it was not applied` }
   const last = values.at(-1) ?? null
   const older = shown.filter((value) => value !== last).join(' and ')
   if (older !== '' && last === null) return { guarantee: 'G4', what: `${older} is back after a delete` }

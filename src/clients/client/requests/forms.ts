@@ -1,0 +1,39 @@
+// Decides whether an operation travels in a batch or as a request of its own.
+
+import { NO_META, type Operation, type Result } from '../operations.ts'
+
+const NODE_BATCH_BYTES_MAX = 8 << 20
+/** The size limit of a batch. It is half of a node's limit, because sizes are estimated. */
+export const BATCH_BYTES_MAX: number = NODE_BATCH_BYTES_MAX / 2
+/** The largest operation that joins a batch. A larger one gains nothing, and would delay the others in the batch. */
+const BATCHED_BYTES_MAX = 256 << 10
+
+/** `any` and `batch` may share a batch with others, and `batch` needs that format even if it ends up alone. */
+export type Form = 'any' | 'batch' | 'own-batch' | 'single'
+
+export function formOf(operation: Operation, bytes: number): Form {
+  const { op, waits, expiresAtMs, leaseMs, combines } = operation
+  if (op === 'renew' || op === 'release' || waits === true || bytes > BATCHED_BYTES_MAX)
+    return formAlone(operation, bytes)
+  // Only a batch can carry an exact expiry, a combined write, or a lease read that does not wait.
+  return (expiresAtMs ?? leaseMs ?? combines) === undefined ? 'any' : 'batch'
+}
+
+export function formAlone({ isExpiryKept, combines }: Operation, bytes: number): Form {
+  return (isExpiryKept === true || combines !== undefined) && bytes <= NODE_BATCH_BYTES_MAX ? 'own-batch' : 'single'
+}
+
+/** Whether the node refused the header or the batch field that names the expected mode. */
+export function isModeUnknown(result: Result): boolean {
+  if (result.ok) return false
+  const { code, problem = {} } = result
+  if (code === 'unknown-property') return String(problem['properties']) === 'expectConflict'
+  return code === 'bad-header' && problem['header'] === 'quorate-expect-conflict' && 'nearest' in problem
+}
+
+export function estimatedBytes({ bucket, key, context, content }: Operation): number {
+  let bytes = 200 + 3 * (bucket.length + key.length) + (context?.length ?? 0)
+  if (content === undefined) return bytes
+  for (const [name, value] of Object.entries(content.meta ?? NO_META)) bytes += name.length + 3 * value.length
+  return bytes + content.bytes.length + content.contentType.length
+}
