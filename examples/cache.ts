@@ -6,7 +6,8 @@ import fastify from 'fastify'
 import { connect } from 'quorate/client'
 import { startCluster } from 'quorate/testing'
 
-const db = await connect(process.env['QUORATE_URL'] ?? (await startCluster()).urls)
+// While the cluster is down, calls fail at once instead of retrying.
+const db = await connect(process.env['QUORATE_URL'] ?? (await startCluster()).urls, { failFast: true })
 const prices = await db.cache<number>('prices', {
   settings: { staleWhileRevalidateSeconds: 300, negativeTtlSeconds: 60 },
 })

@@ -23,7 +23,7 @@ export const QUICK_SUITES: readonly string[] = [
 export const SLOW_SUITES: readonly string[] = [
   // Real processes, or Linux.
   'test/partitions/{command-line,processes}.test.ts',
-  'test/clients/client/{applications,atomic,buckets,calls,codecs,dispatcher-failover,failover,routing}.test.ts',
+  'test/clients/client/{applications,atomic,buckets,calls,codecs,dispatcher-failover,fail-fast,failover,routing}.test.ts',
   'test/server/http/listeners.test.ts',
   // Exhaustive sweeps over disk faults.
   'test/dynamo/storage/{crash,crash-in-corruption,crash-in-start,every-disk-fault,failed-sync,leftovers}.test.ts',

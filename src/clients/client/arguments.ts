@@ -13,6 +13,7 @@ export const CLIENT_OPTIONS: readonly string[] = [
   'tlsName',
   'dispatcher',
   'timeout',
+  'failFast',
   'discover',
   'batch',
   'contextBytesMax',

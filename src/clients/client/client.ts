@@ -119,6 +119,7 @@ function openSession(urls: Urls, options: ClientOptions): Session {
   if (contextBytesMax !== undefined && !(contextBytesMax >= 0))
     throw invalid(`contextBytesMax must be a number of bytes (got ${shown(contextBytesMax)})`)
   checkFlag('warnings', options.warnings)
+  checkFlag('failFast', options.failFast)
   checkDispatcher(options)
   // All callers share the token, so its function must not see the async context of the one that happens to need it first.
   const shared = typeof token === 'function' ? AsyncResource.bind(token) : token

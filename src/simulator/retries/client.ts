@@ -104,6 +104,7 @@ export class RetryingClient {
         return left.find((host) => !this.#silent.has(host)) ?? left[0] ?? null
       },
       aliasesOf: () => [],
+      areDown: () => false,
     }
     const rules = { isWrite: true, guard }
     const attempts = new Attempts<Host, Written>(newCall(time), rules, addresses, () => this.#random.next())
@@ -215,6 +216,7 @@ function newCall(time: { readonly now: number }): Caller {
   return {
     timeoutMs: CALL_MS,
     deadline,
+    failsFast: false,
     isInDoubt: false,
     get stopped() {
       return time.now >= deadline ? error() : null

@@ -14,6 +14,7 @@ function sentWrite({ now = 0, names = ['a', 'b'], rules = {} as Partial<Rules> }
   const call = {
     timeoutMs: TIMEOUT_MS,
     deadline: TIMEOUT_MS,
+    failsFast: false,
     isInDoubt: false,
     stopped: null,
     refused: ({ code }: Failure) => new Error(code),
@@ -24,6 +25,7 @@ function sentWrite({ now = 0, names = ['a', 'b'], rules = {} as Partial<Rules> }
     count: () => names.length,
     choose: (except: readonly string[]) => names.find((name) => !except.includes(name)) ?? null,
     aliasesOf: () => [],
+    areDown: () => false,
   }
   const attempts = new Attempts<string, string>(call, { isWrite: true, ...rules }, addresses, () => 1)
   expect(attempts.onReady(now)).toMatchObject({ type: 'send', address: 'a' })

@@ -291,3 +291,54 @@ describe('errors', () => {
     expect(() => createClient([])).toThrow('at least one')
   })
 })
+
+test('a timeout during a retry repeats the last answer of the node', async () => {
+  const node = await stubNode(noReadQuorum, 'hang')
+  const aborted = new AbortController()
+  const calls = [bucketAt(node).get('k', { signal: aborted.signal })]
+  await until(() => node.received.length === 2)
+  aborted.abort()
+  calls.push(bucketAt(await stubNode(noReadQuorum, 'hang')).get('k', { timeout: '2s' }))
+  const attempts = [{ code: 'quorum-not-met', message: 'detail of quorum-not-met' }]
+  expect(await Promise.allSettled(calls)).toMatchObject([
+    { reason: { code: 'aborted', attempts } },
+    { reason: { code: 'timeout', attempts } },
+  ])
+})
+
+describe('with failFast', () => {
+  const FAIL_FAST = { failFast: true, timeout: '1h' }
+  const missed = (...answers: string[]) =>
+    problem(503, 'quorum-not-met', {
+      required: 2,
+      outcome: 'not-applied',
+      replicas: answers.map((answer) => ({ answer })),
+    })
+
+  test.for([
+    ['a lost majority', missed('stored', 'unreachable', 'failed'), 'not-applied'],
+    ['a node that is not ready', problem(503, 'not-ready'), 'not-applied'],
+    ['a broken connection', 'reset', 'unknown'],
+  ] as const)('each node gets one attempt after %s', async ([, answer, outcome]) => {
+    const nodes = await Promise.all([stubNode(answer), stubNode(answer)])
+    await expect(bucketAt(nodes, FAIL_FAST).set('k', 1)).rejects.toMatchObject({ name: 'UnavailableError', outcome })
+    expect(nodes.map(({ received }) => received.length)).toEqual([1, 1])
+  })
+
+  test.for([
+    ['a 429', problem(429, 'overloaded')],
+    ['a passed deadline', problem(503, 'deadline-passed', { nowMs: 1, outcome: 'not-applied' })],
+    ['contention beside a dead replica', missed('stored', 'refused:higher-ballot', 'unreachable')],
+    ['a locked key', missed()],
+  ] as const)('a write is repeated after %s', async ([, answer]) => {
+    const node = await stubNode(answer, answer, success(204, 'c'))
+    await bucketAt(node, FAIL_FAST).set('k', 1)
+    expect(node.received).toHaveLength(3)
+  })
+
+  test('one broken connection fails no other call', async () => {
+    const bucket = bucketAt(await stubNode('reset', success(200, 'c', 1)), FAIL_FAST)
+    await expect(bucket.get('k')).rejects.toThrow(UnavailableError)
+    expect(await bucket.get('k')).toBe(1)
+  })
+})

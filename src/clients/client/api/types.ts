@@ -24,6 +24,11 @@ export interface ClientOptions {
   readonly dispatcher?: Dispatcher | undefined
   /** The default time limit of a call, retries included. A number is milliseconds. Default: 10 s. */
   readonly timeout?: Duration | undefined
+  /**
+   * With `true`, a call fails as soon as every node is down or lacks a quorum, instead of retrying until its timeout.
+   * Use it for a cache that the application can do without. Locks and watches still wait.
+   */
+  readonly failFast?: boolean | undefined
   /** With `false`, the client uses only the given URLs and never asks for members or the ring. */
   readonly discover?: boolean | undefined
   /** With `false`, every call is a request of its own. */

@@ -30,7 +30,7 @@ export function poll<T extends { readonly ok: true }>(
 ): Promise<T> {
   const { waitMs, timeout, signal, failsFast } = options
   const timeoutMs = timeout === undefined ? session.timeoutMs : timeoutMsOf(timeout)
-  return session.call(request.describe, false, { timeout: waitMs + timeoutMs, signal }, (call) => {
+  return session.call(request.describe, false, { timeout: waitMs + timeoutMs, signal, isPatient: true }, (call) => {
     const stopListening = onAbort(session.closing.signal, () => call.abort())
     return withRetries<T>(session.topology, call, {
       route: request.route,

@@ -206,7 +206,8 @@ export class Computations {
       if (!isQueued) return run()
       return session.queues.run(keyId(operation.bucket, operation.key), { call, isWrite, shares: null, run })
     }
-    return session.continuing(() => session.call(() => describe(operation), isWrite, { timeout: timeoutMs }, work))
+    const options = { timeout: timeoutMs, isPatient: operation.op === 'renew' }
+    return session.continuing(() => session.call(() => describe(operation), isWrite, options, work))
   }
 }
 

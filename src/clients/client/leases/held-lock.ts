@@ -169,7 +169,9 @@ export class HeldLock implements Lock {
     const describe = (): string => `${isRenewal ? 'renewal' : 'release'} of ${shownKey(bucket, key)}`
     const session = this.#session
     try {
-      const result = await session.call(describe, true, { timeout, signal }, (call) => session.execute(call, operation))
+      const result = await session.call(describe, true, { timeout, signal, isPatient: true }, (call) =>
+        session.execute(call, operation),
+      )
       return result.status !== 404
     } catch (error) {
       if (isConflict(error, 'precondition-failed') || isConflict(error, 'wrong-bucket-mode')) return false

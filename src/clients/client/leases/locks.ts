@@ -132,7 +132,7 @@ export class Locks {
     const put = { op: 'put', bucket, key, ttlMs, content: { bytes: claim, contentType: 'application/json' } } as const
     const sentAt = clock.now()
     try {
-      const result = await session.call(describer(waiter), true, { timeout }, (call) => {
+      const result = await session.call(describer(waiter), true, { timeout, isPatient: true }, (call) => {
         outer.carrier = call
         return create(session, call, put, 'lock')
       })
@@ -150,7 +150,7 @@ export class Locks {
     waiter.etag = null
     const found =
       watched ??
-      (await session.call(describer(waiter), false, { timeout, signal: callerDone }, (call) =>
+      (await session.call(describer(waiter), false, { timeout, signal: callerDone, isPatient: true }, (call) =>
         session.execute(call, { op: 'get', bucket, key }),
       ))
     const value = found.values[0]?.value

@@ -13,6 +13,7 @@
 import type { Outcome } from '../errors/errors.ts'
 import type { FencedWrite } from './fences.ts'
 import { type Failure, NOT_SENT } from '../operations.ts'
+import { showsOutage } from './outage.ts'
 import type { WriteGuard } from './write-guard.ts'
 
 /**
@@ -60,6 +61,7 @@ export interface Rules {
 export interface Caller {
   readonly timeoutMs: number
   readonly deadline: number
+  readonly failsFast: boolean
   readonly isInDoubt: boolean
   readonly stopped: Error | null
   refused(failure: Failure): Error
@@ -72,6 +74,8 @@ export interface Addresses<Address> {
   choose(except: readonly Address[], now: number): Address | null
   /** The other addresses of the same node. */
   aliasesOf(address: Address): readonly Address[]
+  /** Whether all other addresses are known to be down. */
+  areDown(except: readonly Address[], now: number): boolean
 }
 
 export class Attempts<Address, T> {
@@ -94,6 +98,8 @@ export class Attempts<Address, T> {
   #backoffs = 0
   /** `overtaken`: an attempt after the one that was last abandoned may have been applied too. */
   #abandoned: 'none' | 'latest' | 'overtaken' = 'none'
+  /** The addresses whose last failure has shown an outage. */
+  #failed: Address[] = []
   #error: unknown
 
   constructor(call: Caller, rules: Rules, addresses: Addresses<Address>, random: () => number) {
@@ -134,6 +140,7 @@ export class Attempts<Address, T> {
   onReady(now: number): Action<Address, T> {
     this.#state = 'idle'
     if (this.#call.stopped !== null) return this.onError(this.#call.stopped)
+    if (this.#call.failsFast && this.#addresses.areDown(this.#failed, now)) return this.onError(this.#call.exhausted())
     const waitMs = this.fenced?.waitMs(now) ?? 0
     if (waitMs > 0) return { type: 'pause', ms: Math.ceil(waitMs) }
     const address = this.#addresses.choose(this.tried, now)
@@ -178,11 +185,13 @@ export class Attempts<Address, T> {
       this.#attemptMsMax *= 2
       this.tried.push(...this.#addresses.aliasesOf(address))
     }
+    this.#failed = this.#failed.filter((other) => other !== address)
     if (timeOfLateArrival(failure) !== null) return this.#backOff(0, now)
 
     const override = this.#rules.guard?.onFailure(failure, now) ?? this.#rules.onFailure?.(failure)
     if (override === 'fail-for-good') this.isInDoubt = false
     if (override === 'later') return this.#backOff(0, now)
+    if (override === undefined && showsOutage(failure)) this.#failed.push(address)
     if (override === 'again') this.tried = []
     else if (override !== undefined || failure.fault === 'request') return this.onError(this.#call.refused(failure))
     else if (failure.fault === 'cluster') {

@@ -35,12 +35,15 @@ export interface CallSpec {
   readonly isWrite: boolean
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
+  /** Whether the call ends once every address has shown an outage, instead of waiting for its end. */
+  readonly failsFast?: boolean
   /** Returns the message for a failure. Default: the node's own message. */
   readonly explain?: (failure: Failure) => string
 }
 
 export class Call {
   readonly timeoutMs: number
+  readonly failsFast: boolean
   /** When the call times out, on the `performance.now()` clock. */
   readonly deadline: number
   /** The error that the caller got when the call timed out or was aborted. Null until then. */
@@ -62,6 +65,7 @@ export class Call {
     this.#spec = spec
     this.#topology = topology
     this.timeoutMs = spec.timeoutMs
+    this.failsFast = spec.failsFast ?? false
     this.deadline = deadline
   }
 
@@ -169,11 +173,12 @@ export class Call {
     return new ErrorClass(code, text, { ...this.#details(), status, problem, cause })
   }
 
-  /** The error for a call that has no time left for another attempt. It takes the code of the last node's answer. */
+  /** The error for a call that gives up before its deadline. It takes the code of the last node's answer. */
   exhausted(): QuorateError {
     const { code = 'unavailable', status, problem } = this.#lastAnswer ?? {}
     const details = this.#details()
-    const text = `${this.#spec.describe()} failed on every node within ${this.timeoutMs} ms${this.#outcomeText()}`
+    const limit = this.failsFast ? '' : ` within ${this.timeoutMs} ms`
+    const text = `${this.#spec.describe()} failed on every node${limit}${this.#outcomeText()}`
     return new UnavailableError(code, text + this.#listed(details.attempts), { ...details, status, problem })
   }
 

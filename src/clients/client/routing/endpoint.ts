@@ -22,6 +22,13 @@ const OPEN_MS_MIN = 50
 const OPEN_MS_MAX = 1000
 /** The longest open time for an advertised address that has never answered, and is probably behind NAT. */
 const OPEN_MS_MAX_UNREACHED = 30_000
+/** With `failFast`, calls fail while every breaker is open, so a node that is back must be found sooner. */
+const OPEN_MS_MAX_FAIL_FAST = 500
+/** A failed address is down once it has answered nothing for this long, besides the time to connect to it. */
+const DOWN_AFTER_MS = 200
+const CONNECT_ROUND_TRIPS = 3
+/** A shorter silence may be that of a busy node. */
+const DOWN_AFTER_SILENCE_MS = 1000
 /** How long a probe's result outlives the last connection. Some proxies close the connection after every response. */
 const PROBE_GRACE_MS = 100
 
@@ -55,11 +62,17 @@ export class Endpoint {
   readonly silence: Silence
   readonly #transport: Transport
   readonly #authorization: string | TokenSource | null
-  readonly #needsProbe: boolean
+  readonly #discovers: boolean
+  readonly #failsFast: boolean
   /** The pending requests that `silence` watches. */
   #watchedRequests = 0
-  #isProbed = false
+  /** Whether a probe has succeeded since the last failure. Without discovery, none is needed before the first. */
+  #isProbed: boolean
+  /** Whether the last failure was that of a probe, or an answer. */
+  #isFailureCertain = false
   #answeredAt = 0
+  /** When the first request after the last response was sent, apart from long polls. */
+  #askedAt = Infinity
   #failures = 0
   #openUntil = 0
 
@@ -70,7 +83,7 @@ export class Endpoint {
   constructor(
     url: string,
     isSeed: boolean,
-    { token, ca, tlsName, dispatcher, discover = true }: EndpointOptions,
+    { token, ca, tlsName, dispatcher, discover = true, failFast = false }: EndpointOptions,
     otherHosts: readonly string[] = [],
     probe: (endpoint: Endpoint) => Promise<number> | null = () => null,
   ) {
@@ -86,9 +99,11 @@ export class Endpoint {
     this.url = url
     this.isSeed = isSeed
     this.#authorization = typeof token === 'string' ? `Bearer ${token}` : (token ?? null)
-    this.#needsProbe = discover
+    this.#discovers = discover
+    this.#failsFast = failFast
+    this.#isProbed = !discover
     const onConnect = (): void => {
-      if (this.#hasLapsed(clock.now())) this.#isProbed = false
+      if (discover && this.#hasLapsed(clock.now())) this.#isProbed = false
     }
     if (dispatcher === undefined) {
       const trusted = ca === undefined ? {} : { ca: [ca].flat().map((pem) => Buffer.from(pem)) }
@@ -106,7 +121,20 @@ export class Endpoint {
   }
 
   isUsable(now: number): boolean {
-    return now >= this.#openUntil && (!this.#needsProbe || (this.#isProbed && !this.#hasLapsed(now)))
+    if (now < this.#openUntil) return false
+    return this.#discovers ? this.#isProbed && !this.#hasLapsed(now) : this.#isProbed || !this.#failsFast
+  }
+
+  /** Whether a call that fails fast need not wait for this address. One broken connection does not prove that. */
+  isDown(now: number): boolean {
+    if (this.silence.isSilent && now - this.silence.beganAt > DOWN_AFTER_SILENCE_MS) return true
+    if (this.lastFailure?.fault !== 'node') return false
+    return this.#isFailureCertain || this.isQuiet(now)
+  }
+
+  /** Whether requests have long gone without any response. */
+  isQuiet(now: number): boolean {
+    return now - this.#askedAt > DOWN_AFTER_MS + CONNECT_ROUND_TRIPS * (this.distanceMs ?? 0)
   }
 
   /** Whether a response that began before `time` is still arriving. */
@@ -133,6 +161,7 @@ export class Endpoint {
   ): Promise<HttpResponse | Failure> {
     const sent = authorization === null ? request : { ...request, headers: { authorization, ...request.headers } }
     const sentAt = clock.now()
+    if (signal === undefined) this.#askedAt = Math.min(this.#askedAt, sentAt)
     // Silence detection skips requests with a signal, such as long polls, which are meant to take long. It also skips
     // probes, so that one probe does not trigger another.
     const isWatched = signal === undefined && request.path !== '/healthz'
@@ -148,6 +177,7 @@ export class Endpoint {
     if (signal === undefined) this.distanceMs = Math.min(this.distanceMs ?? Infinity, now - sentAt)
     this.silence.hear(now)
     this.#answeredAt = now
+    this.#askedAt = Infinity
     this.clock.noteDate(response.headers['date'], sentAt)
     return response
   }
@@ -166,10 +196,11 @@ export class Endpoint {
   }
 
   /** Opens the breaker. Requests that were in flight together count as one failure. */
-  failed(failure: Failure): void {
+  failed(failure: Failure, isOfProbe = false): void {
     const now = clock.now()
     this.lastFailure = failure
     this.failedAt = now
+    this.#isFailureCertain = isOfProbe || failure.status !== undefined
     if (failure.fault !== 'busy') this.#isProbed = false
     if (now >= this.#openUntil) {
       const openMsMax = this.isSeed || this.wasReached ? OPEN_MS_MAX : OPEN_MS_MAX_UNREACHED
@@ -177,6 +208,8 @@ export class Endpoint {
       this.#openUntil = now + openMs * (0.5 + Math.random() / 2)
     }
     this.#openUntil = Math.max(this.#openUntil, now + (failure.retryAfterMs ?? 0))
+    if (this.#failsFast && failure.fault === 'node' && (this.isSeed || this.wasReached))
+      this.#openUntil = Math.min(this.#openUntil, now + OPEN_MS_MAX_FAIL_FAST)
   }
 
   /** Closes the connections. Without `force`, requests in flight finish first. */

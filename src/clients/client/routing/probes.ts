@@ -29,7 +29,8 @@ export interface ClusterReport {
 /** A node of the client's cluster. */
 export interface Identified {
   readonly ok: true
-  readonly self: string
+  /** Null without discovery. */
+  readonly self: string | null
 }
 
 const REFUSED = { ok: false, outcome: 'not-applied', fault: 'node' } as const
@@ -65,13 +66,16 @@ export async function identify(endpoint: Endpoint, id: string): Promise<Identifi
   return clusterFingerprint === undefined ? reportAt(endpoint, true) : OTHER_CLUSTER
 }
 
-/**
- * Probes the address, and returns the time until a response or a failure. It sends no token, because an unrelated
- * server may have taken over the address.
- */
+/** Checks only that the address answers. It sends no token, because an unrelated server may have taken it over. */
+export async function ping(endpoint: Endpoint): Promise<Identified | Failure> {
+  const response = await endpoint.send({ method: 'GET', path: '/healthz', isAnonymous: true }, PROBE_TIMEOUT_MS)
+  return response.ok ? { ok: true, self: null } : response
+}
+
+/** Returns the time until a ping is answered or fails. */
 export async function probeMs(endpoint: Endpoint): Promise<number> {
   const sentAt = clock.now()
-  await endpoint.send({ method: 'GET', path: '/healthz', isAnonymous: true }, PROBE_TIMEOUT_MS)
+  await ping(endpoint)
   return clock.now() - sentAt
 }
 

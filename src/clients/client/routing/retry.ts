@@ -16,6 +16,9 @@ import { clock } from '../time.ts'
 import { isTlsFailure } from '../errors/tls-failures.ts'
 import type { Route, Topology } from './topology.ts'
 
+/** How often a call that fails fast checks whether the addresses that it waits for have turned out to be down. */
+const DOWN_CHECK_MS = 50
+
 export interface Request<T> extends Rules {
   readonly route: Route | null
   /** Whether the request may leave an address that falls silent (`hedges.ts`). */
@@ -112,7 +115,7 @@ async function untilUsable(topology: Topology, call: Call, now: number): Promise
   const waitMs = Math.min(...endpoints.map(({ openUntil }) => (openUntil > now ? openUntil - now : Infinity)))
   if (probes.length === 0 && waitMs >= leftMs) throw call.exhausted()
   if (now >= call.deadline) throw call.timedOut()
-  await call.pause(Math.ceil(Math.min(waitMs, call.timeoutMs)), probes)
+  await call.pause(Math.ceil(Math.min(waitMs, call.failsFast ? DOWN_CHECK_MS : call.timeoutMs)), probes)
 }
 
 /** Whether the address last failed because of its scheme, its port or its certificate, which no retry changes. */

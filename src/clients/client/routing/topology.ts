@@ -2,8 +2,8 @@
 //
 // Members advertise addresses that the client may be unable to reach, or at which it finds something else: a private
 // address means another machine on the other side of a NAT. So an address is used only after a probe (`probes.ts`) has
-// found the client's cluster there. Probes and refreshes run in the background and are started by calls, never by
-// timers, so an idle client does nothing.
+// found the client's cluster there. Probes and refreshes run in the background and are started by calls, so an idle
+// client does nothing. Only with `failFast`, whose calls do not wait for an address that is down, does a timer probe those.
 //
 // A slow address is used only when no other is left. The client's own measurements (`latency-tracker.ts`) find a stalled node or a
 // bad route to it, and the cluster's report finds a node that answers probes promptly but is slow to reach its peers.
@@ -17,19 +17,20 @@ import { timeoutMsOf } from '../arguments.ts'
 import { Endpoint, type EndpointOptions } from './endpoint.ts'
 import { Fences } from './fences.ts'
 import { Hedges } from './hedges.ts'
-import type { Failure } from '../operations.ts'
+import { type Failure, NO_RESPONSE } from '../operations.ts'
 import { type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import {
   type ClusterReport,
   identify,
   type Member,
   OTHER_CLUSTER,
+  ping,
   PROBE_TIMEOUT_MS,
   probeMs,
   reportAt,
 } from './probes.ts'
 import { type Ring, ringOf } from './ring.ts'
-import { clock } from '../time.ts'
+import { clearInterval, clock, setInterval } from '../time.ts'
 import { TokenSource } from '../requests/token-source.ts'
 import type { ClientOptions } from '../api/types.ts'
 
@@ -40,6 +41,8 @@ const REFRESH_MS_WHILE_SLOW = 3000
 const REFRESH_MS_MIN = 250
 /** How often an attempt at a silent address checks whether the client's link is still congested. */
 const CONGESTION_CHECK_MS = 50
+/** How often a client with `failFast` looks for failed addresses that are due for a probe. */
+const REVIVAL_MS = 200
 
 /** What decides where an operation goes. */
 export interface Route {
@@ -78,6 +81,7 @@ export class Topology {
   readonly #rings = new Map<number, { ring: Ring | null; isStale: boolean; loading: Promise<void> | null }>()
   readonly #probes = new Map<Endpoint, Promise<void>>()
   readonly #affinity = new Affinity()
+  readonly #revival: NodeJS.Timeout | undefined
   #refreshedAt = -Infinity
   #refreshAt = 0
   #turn = 0
@@ -93,6 +97,21 @@ export class Topology {
     this.#onNewCluster = onNewCluster
     this.seeds = urls.map((url) => this.#newEndpoint(url, true, []))
     this.#endpoints = this.seeds
+    if (options.failFast === true) this.#revival = setInterval(() => this.#probeFailed(), REVIVAL_MS).unref()
+  }
+
+  /** Call this when a call that fails fast has given up, so that later ones do not wait for the same addresses. */
+  failQuietAddresses(): void {
+    const now = clock.now()
+    for (const one of this.#endpoints) if (one.lastFailure === null && one.isQuiet(now)) one.failed(NO_RESPONSE)
+  }
+
+  #probeFailed(): void {
+    const now = clock.now()
+    for (const endpoint of this.#endpoints) {
+      const hasFailed = endpoint.lastFailure?.fault === 'node' || endpoint.silence.isSilent
+      if (hasFailed && now >= endpoint.openUntil) this.#probe(endpoint, now)
+    }
   }
 
   #newEndpoint(url: string, isSeed: boolean, otherHosts: readonly string[]): Endpoint {
@@ -104,6 +123,10 @@ export class Topology {
         alias.latency.wantedAt = clock.now()
         this.suspect(alias)
       }
+      // One call cannot wait for every address, so this shows meanwhile whether the others are quiet too.
+      if (this.#options.failFast === true)
+        for (const other of this.#endpoints)
+          if (!other.silence.isSilent && other.isUsable(clock.now())) void ping(other)
     })
     return endpoint
   }
@@ -137,7 +160,7 @@ export class Topology {
    */
   choose(route: Route | null, tried: readonly Endpoint[], now: number): Endpoint | null {
     const chosen = this.#primaryOf(route, tried, now) ?? this.#any(tried, now)
-    if (chosen !== null && now >= this.#refreshAt) this.#probe(chosen, now)
+    if (chosen !== null && this.discovers && now >= this.#refreshAt) this.#probe(chosen, now)
     return chosen
   }
 
@@ -146,6 +169,7 @@ export class Topology {
       count: () => this.#endpoints.length,
       choose: (except, now) => this.choose(route, except, now),
       aliasesOf: (endpoint) => this.aliasesOf(endpoint),
+      areDown: (except, now) => this.#endpoints.every((one) => except.includes(one) || one.isDown(now)),
     }
   }
 
@@ -276,21 +300,19 @@ export class Topology {
   }
 
   #probe(endpoint: Endpoint, now: number): void {
-    if (!this.discovers || this.#isClosed || this.#probes.has(endpoint)) return
+    if (this.#isClosed || this.#probes.has(endpoint)) return
     const isRefresh = endpoint.isUsable(now)
     if (isRefresh) {
       this.#refreshedAt = now
       this.#refreshAt = now + REFRESH_MS
     }
     const probe = async (): Promise<void> => {
-      const found = await (isRefresh || this.#clusterId === null
-        ? reportAt(endpoint)
-        : identify(endpoint, this.#clusterId))
+      const found = await this.#ask(endpoint, isRefresh)
       this.#probes.delete(endpoint)
       if (this.#isClosed) return
       if ('members' in found) this.#accept(endpoint, found)
       else if (!found.ok) {
-        endpoint.failed(found)
+        endpoint.failed(found, true)
         // The member may have left, or may be back at another address.
         if (endpoint.wasReached)
           this.#refreshAt = Math.min(this.#refreshAt, this.#refreshedAt + REFRESH_MS_AFTER_FAILURE)
@@ -300,6 +322,11 @@ export class Topology {
       }
     }
     this.#probes.set(endpoint, probe())
+  }
+
+  #ask(endpoint: Endpoint, isRefresh: boolean): ReturnType<typeof identify> {
+    if (!this.discovers) return ping(endpoint)
+    return isRefresh || this.#clusterId === null ? reportAt(endpoint) : identify(endpoint, this.#clusterId)
   }
 
   #accept(endpoint: Endpoint, report: ClusterReport): void {
@@ -328,7 +355,7 @@ export class Topology {
    * URLs may each find a different cluster first.
    */
   #refuse(endpoint: Endpoint): void {
-    endpoint.failed(OTHER_CLUSTER)
+    endpoint.failed(OTHER_CLUSTER, true)
     if (!endpoint.isSeed || endpoint.wasReached || this.#hasWarned) return
     this.#hasWarned = true
     const warning = `${endpoint.url} leads to another cluster than the client's other URLs and is not used; list one cluster's nodes, or clients may split their data between the two`
@@ -384,6 +411,7 @@ export class Topology {
 
   async close(): Promise<void> {
     this.#isClosed = true
+    clearInterval(this.#revival)
     this.tokens?.close()
     await Promise.all(this.#endpoints.map((endpoint) => endpoint.close(true)))
   }

@@ -29,6 +29,11 @@ const GROUP_SIZE = 1000
 /** The largest value that is routed by affinity. Nodes do not batch larger values, so those gain nothing from it. */
 const JOINED_BYTES_MAX = 16 << 10
 
+interface CallTerms extends WaitOptions, Pick<CallSpec, 'explain'> {
+  /** Whether the call waits out an outage despite `failFast`. */
+  readonly isPatient?: boolean
+}
+
 export class Session {
   readonly topology: Topology
   readonly contexts: ContextMemory
@@ -40,6 +45,7 @@ export class Session {
   readonly closing: AbortController = new AbortController()
   readonly timeoutMs: number
   readonly #batches: boolean
+  readonly #failsFast: boolean
   readonly #sender: Sender
   readonly #guardDeps: GuardDeps
   readonly #hotReads = new HotReads()
@@ -54,6 +60,7 @@ export class Session {
     this.topology = new Topology(urls, options, () => this.forget())
     this.settings = new SettingsCache(this.topology)
     this.#batches = options.batch ?? true
+    this.#failsFast = options.failFast ?? false
     this.warnings = new Warnings(options.warnings ?? true)
     this.#sender = new Sender(this.#batches, this.topology)
     this.#guardDeps = {
@@ -108,14 +115,19 @@ export class Session {
   call<T>(
     describe: () => string,
     isWrite: boolean,
-    { timeout, signal, explain = inClientTerms }: WaitOptions & Pick<CallSpec, 'explain'>,
+    { timeout, signal, explain = inClientTerms, isPatient = false }: CallTerms,
     work: (call: Call) => Promise<T>,
   ): Promise<T> {
     this.checkCall(describe, isWrite, signal)
     const timeoutMs = timeout === undefined ? this.timeoutMs : timeoutMsOf(timeout)
     this.#calls++
-    const spec = { describe, isWrite, timeoutMs, signal, explain }
-    return new Call(spec, this.topology).run(work, this.#endCall)
+    const spec = { describe, isWrite, timeoutMs, signal, explain, failsFast: this.#failsFast && !isPatient }
+    const running = new Call(spec, this.topology).run(work, this.#endCall)
+    if (!spec.failsFast) return running
+    return running.catch((error: unknown) => {
+      if (error instanceof UnavailableError) this.topology.failQuietAddresses()
+      throw error
+    })
   }
 
   /**
