@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { type Failure, failureOf, NO_RESPONSE, NOT_SENT } from '../../../src/clients/client/operations.ts'
-import { Attempts, type Rules } from '../../../src/clients/client/routing/attempts.ts'
+import { Attempts } from '../../../src/clients/client/routing/attempts.ts'
 
 const TIMEOUT_MS = 3000
 const problem = (status: number, code: string, fields = {}): Failure => failureOf(status, { code, ...fields })
@@ -10,7 +10,7 @@ const UNKNOWN = problem(503, 'quorum-not-met', { outcome: 'unknown' })
 const FULL = problem(507, 'storage-full', { outcome: 'not-applied' })
 
 /** A write whose first attempt has left for the first of the addresses. */
-function sentWrite({ now = 0, names = ['a', 'b'], rules = {} as Partial<Rules> } = {}): Attempts<string, string> {
+function sentWrite({ now = 0, names = ['a', 'b'], rules = {} } = {}): Attempts<string, string> {
   const call = {
     timeoutMs: TIMEOUT_MS,
     deadline: TIMEOUT_MS,

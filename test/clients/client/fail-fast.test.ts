@@ -67,7 +67,11 @@ test('no call fails while the cluster is healthy, or one node is frozen or dead'
   const db = await open({ timeout: '30s' })
   await work(db)
   signal([1], 'SIGSTOP')
-  await work(db).finally(() => cluster.kill(1))
+  try {
+    await work(db)
+  } finally {
+    await cluster.kill(1)
+  }
   await work(db)
 })
 

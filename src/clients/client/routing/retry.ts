@@ -18,6 +18,7 @@ import type { Route, Topology } from './topology.ts'
 
 /** How often a call that fails fast checks whether the addresses that it waits for have turned out to be down. */
 const DOWN_CHECK_MS = 50
+const NONE_ABANDONED = Promise.resolve(null)
 
 export interface Request<T> extends Rules {
   readonly route: Route | null
@@ -36,13 +37,14 @@ export async function withRetries<T extends { readonly ok: true }>(
   const attempts = new Attempts<Endpoint, T>(call, request, topology.addressesFor(request.route), Math.random)
   if (request.isWrite) call.follow(attempts)
   /** The success of the attempt that was last abandoned, or null if it fails. */
-  let abandoned: Promise<T | null> | null = null
+  let abandoned: Promise<T | null> = NONE_ABANDONED
 
   const send = async (endpoint: Endpoint, timeoutMs: number): Promise<Action<Endpoint, T>> => {
     call.record(endpoint, NO_RESPONSE)
     if (request.isQueued !== true) attempts.onSent(0)
     const sent = request.send(endpoint, timeoutMs, attempts)
-    const answer = abandoned && !request.isWrite ? Promise.race([abandoned.then((one) => one ?? sent), sent]) : sent
+    const takesEarlierRead = !request.isWrite && abandoned !== NONE_ABANDONED
+    const answer = takesEarlierRead ? Promise.race([abandoned.then((one) => one ?? sent), sent]) : sent
     const result = await (request.isHedged === true ? topology.unlessSilent(endpoint, answer, attempts) : answer)
     if (result === null) {
       abandoned = successOf(endpoint, answer)

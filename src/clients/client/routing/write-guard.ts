@@ -6,7 +6,6 @@
 // age at which a node would still accept it, and names the bucket's generation. It is refused if the key does not
 // remember that far back, or in another generation.
 
-import type { Override } from './attempts.ts'
 import { FencedWrite, type Fences } from './fences.ts'
 import { DATE_PRECISION_MS } from '../requests/node-clock.ts'
 import { type Failure, keyId, type Mode, type Operation } from '../operations.ts'
@@ -117,7 +116,7 @@ export class WriteGuard {
   }
 
   /** Returns `again` if only the options of the attempt were refused. */
-  onFailure(failure: Failure, now: number): Override | undefined {
+  onFailure(failure: Failure, now: number): 'again' | 'fail' | 'fail-for-good' | undefined {
     const { code, outcome, problem: { nowMs, keyAhead } = {} } = failure
     if (this.fenced !== null && code === 'outside-fence' && typeof nowMs === 'number') {
       this.fenced.noteOutside({ nowMs, isKeyAhead: keyAhead === true, outcome }, now)
