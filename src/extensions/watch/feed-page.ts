@@ -119,6 +119,8 @@ export class FeedPage {
   readonly #readQuorum: number
   /** The members that have failed to answer. */
   readonly #failed = new Set<string>()
+  /** The members that have answered, but are not complete replicas of some partition. */
+  readonly #incomplete = new Set<string>()
   /** The clocks that members have reported for this page. Other pages may update a table beyond its version here. */
   readonly #tables = new Map<string, ClockTable>()
   readonly #versions = new Map<string, ClocksVersion>()
@@ -250,6 +252,7 @@ export class FeedPage {
         scan.covered++
       } else behind.push(scan)
     }
+    if (unserved.length > 0) this.#incomplete.add(member)
     if (behind.length === 0) return unserved
 
     const reply = await this.#ask(member, behind)
@@ -260,6 +263,7 @@ export class FeedPage {
     this.isExpired ||= reply.isExpired
     const changed = new Map(reply.changed.map((one) => [one.partition, one]))
     const unavailable = new Set(reply.unavailable)
+    if (unavailable.size > 0) this.#incomplete.add(member)
     for (const scan of behind.slice(0, reply.examined))
       if (!unavailable.has(scan.partition)) found.set(scan, changed.get(scan.partition) ?? null)
     return [...unserved, ...behind.filter(({ partition }) => unavailable.has(partition))]
@@ -305,7 +309,8 @@ export class FeedPage {
     const { readers } = ring.quorumsOf(partition)
     const answerOf = (node: string): string => {
       if (this.#failed.has(node)) return 'failed'
-      return asked.includes(node) ? 'answered' : 'unreachable'
+      if (!asked.includes(node)) return 'unreachable'
+      return this.#incomplete.has(node) ? 'filling' : 'answered'
     }
     const replicas = readers.map((node) => ({ node, answer: answerOf(node) }))
     const required = this.#quorum

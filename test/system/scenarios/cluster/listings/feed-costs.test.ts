@@ -137,6 +137,11 @@ describe('without any notification', () => {
     s.r0.disk.wipe()
     await s.restart(s.r0)
     await expect(run(ask())).rejects.toThrow('quorum-not-met')
+    const failure = await run(nodeOf(s.f).changes({ ...QUESTION, cursor: null, prefix: KEY }))
+    expect(failure).toMatchObject({
+      acknowledged: 1,
+      replicas: expect.arrayContaining([{ node: s.r0.name, answer: 'filling' }]) as unknown,
+    })
   })
 })
 
