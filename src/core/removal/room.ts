@@ -9,6 +9,8 @@ import type { Prediction } from './prediction.ts'
  * takes more space than its live bytes.
  */
 const ROOM_FACTOR = 1.25
+/** Data gets at least this share of what is added to a budget. The rest goes to the budget's reserve. */
+const USABLE_SHARE = 0.8
 
 /** The resources that data needs, and their names in a message. */
 export const RESOURCES = { disk: 'disk space', memory: 'memory' } as const
@@ -25,7 +27,7 @@ export interface MemberRoom {
   readonly disk: Room | null
 }
 
-/** The bytes by which a member would exceed one of its budgets. */
+/** The bytes by which one of a member's budgets is too small. */
 export interface Shortage {
   readonly member: string
   readonly resource: Resource
@@ -62,7 +64,7 @@ export function shortagesIn(
       // A joining node has received a part of its share already.
       const receivedBytes = owned === 0 ? dataBytes : 0
       const incomingBytes = (after - owned) * bytesEach - receivedBytes
-      const bytes = Math.ceil(ROOM_FACTOR * incomingBytes - freeBytes)
+      const bytes = Math.ceil((ROOM_FACTOR * incomingBytes - freeBytes) / USABLE_SHARE)
       return bytes > 0 ? [{ member: name, resource, bytes }] : []
     })
   })
@@ -75,15 +77,21 @@ export function membersIn(shortages: readonly Shortage[]): string[] {
 /** The warning about a change that is only planned, or that goes ahead. There is none without a shortage. */
 export function roomWarnings(shortages: readonly Shortage[]): string[] {
   if (shortages.length === 0) return []
-  return [`${shortagesInWords(shortages)}. ${EFFECT} Give them more, delete data, or start another node with --join.`]
+  return [`${shortagesInWords(shortages)}. ${EFFECT} ${waysOut(shortages)}.`]
 }
 
 export function roomRefusal(shortages: readonly Shortage[]): string {
-  const advice = 'First give them more, delete data, or start another node with --join and let it finish joining.'
+  const advice = `${waysOut(shortages)}, and let it finish joining first.`
   return `${shortagesInWords(shortages)}, so nothing was changed. ${EFFECT} ${advice} To go ahead anyway, use --force, or send "force": true`
 }
 
 const EFFECT = 'A full member refuses writes and holds up the change.'
+
+/** A node in another zone may take nothing from a member, because a key's replicas are spread over the zones. */
+function waysOut(shortages: readonly Shortage[]): string {
+  const flags = [...new Set(shortages.map(({ resource }) => `--${resource}-bytes-max`))].join(', ')
+  return `Add that much (${flags}), delete data, or start another node with --join, in the same zone if there are zones`
+}
 
 function shortagesInWords(shortages: readonly Shortage[]): string {
   const amounts = shortages.map(

@@ -139,7 +139,7 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
         )}
         {lacksRoom.length > 0 && (
           <Notice tone={needsRoom ? 'bad' : 'warn'}>
-            {`The data does not fit: ${listed(lacksRoom.map(shortageInWords))}. A full member refuses writes and holds up the change. Give them more, delete data, or add a node.`}
+            {`The data does not fit: ${listed(lacksRoom.map(shortageInWords))}. A full member refuses writes and holds up the change. Add that much, delete data, or add a node, in the same zone if there are zones.`}
           </Notice>
         )}
         {needsRoom && (

@@ -13,7 +13,7 @@ import { HUNG_AFTER_MS, type WriteObstacle } from '../../../support/ports/disk.t
 import type { ControlPlane } from '../control-plane.ts'
 import type { NodeOptions } from '../options.ts'
 import type { StorageLayer } from '../storage-layer.ts'
-import { andItsZone } from './ring-members.ts'
+import { namedZones } from './ring-members.ts'
 import { waitsOf } from './waits.ts'
 
 /** The most buckets for which a member reports the same kind of stall. */
@@ -64,8 +64,11 @@ function wayOutOfChange(table: MemberTable, self: string): string {
     return ` You can also remove ${self}, which undoes its join: run "quorate cluster remove ${self}".`
   // Only a member that has not acknowledged can add a join to this change. Through another, the join would wait for it.
   if (!transitions.mayExtend(self)) return ''
-  const options = `"--join ${table.member(self)?.peerAddress}"${andItsZone(transitions.next.ringMembers)}`
-  return ` You can also start another node with ${options}, and no other address, so that it takes a share in this change.`
+  // A node in another zone may take nothing from this one.
+  const [zone] =
+    [...namedZones(transitions.next.ringMembers)].find(([, all]) => all.some(({ name }) => name === self)) ?? []
+  const where = zone === undefined ? '' : ` in the zone ${zone}, with that --zone and`
+  return ` You can also start another node${where} with "--join ${table.member(self)?.peerAddress}" as its only address, so that it takes a share in this change.`
 }
 
 export function stallsOf(

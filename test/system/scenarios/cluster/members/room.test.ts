@@ -71,11 +71,15 @@ test.for(RESOURCES)('a leave or a weight that exceeds the %s of a member is refu
   await expectFinished(s)
 })
 
-test('a leave is accepted and finishes once the member has the room that it lacked', async () => {
+test.for(RESOURCES)('a leave is accepted and finishes once the member has the %s that it lacked', async (resource) => {
   const s = await withData()
-  await cramp(s, 'memory', [s.r1])
+  await cramp(s, resource, [s.r1])
   const refusal = await ask(s, leave(s.f), 'make')
-  await cramp(s, 'memory', [s.r1], refusal.type === 'no-room' ? 1.1 * refusal.lacksRoom[0]!.bytes : Number.NaN)
+  const lacked = refusal.type === 'no-room' ? refusal.lacksRoom[0]!.bytes : Number.NaN
+  const { disk } = s.r1
+  if (resource === 'memory') await cramp(s, resource, [s.r1], lacked)
+  else disk.faults = { ...disk.faults, capacityBytes: disk.faults.capacityBytes + lacked }
+  await s.cluster.time.runFor(5000)
   expect(await ask(s, leave(s.f), 'make')).toMatchObject({ type: 'ok' })
   await expectFinished(s)
 })
