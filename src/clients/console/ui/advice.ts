@@ -3,7 +3,7 @@
 // their own, or after a sentence's colon.
 
 /** The commands that the buttons of a member stand for. */
-const MEMBER_COMMAND = /"quorate cluster (?:leave|remove|replace)\b/
+const MEMBER_COMMAND = /\bquorate cluster (?:leave|remove|replace)\b/
 /** The route that follows a command, and the options of a request, which only a program can add to it. */
 const FOR_PROGRAMS = /^Over HTTP,|^It would work now with |\?withoutAbsent=/
 
