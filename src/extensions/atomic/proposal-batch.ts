@@ -99,7 +99,7 @@ export class ProposalBatch {
   #roundMs = ROUND_MS
   #rounds = 0
   #failedRounds = 0
-  /** The ring version when the first round started. */
+  /** The number of ring layouts when the first round started. */
   #layoutCount = 0
 
   /** `done` is called once every job has been answered, or after an error, which leaves the jobs to time out. */

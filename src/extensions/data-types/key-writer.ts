@@ -106,7 +106,7 @@ export class KeyWriter<State> {
   readonly #deps: KeyWriterDeps
   readonly #reach: QuorumReachability
   readonly #queues = new Map<string, Job<State>[]>()
-  /** The ring version under which this node last added to a share in each partition. */
+  /** The number of ring layouts when this node last added to a share in each partition. */
   readonly #layoutCounts = new Map<PartitionId, number>()
   /** The write that is under way for each key, from its read to its verdict. */
   readonly #writes = new Map<string, Promise<void>>()

@@ -186,16 +186,21 @@ export class Gossip {
   }
 
   #broadcastSoon(): void {
-    const { clock, debounceMs, linked, beat, table } = this.#deps
-    this.#timer ??= clock.after(debounceMs, () => {
-      this.#timer = null
-      const revision = table()?.revision
-      const isPeerOutdated = (member: string): boolean => this.#revisions.get(member) !== revision
-      const candidates = this.#hasRumors ? linked() : linked().filter(isPeerOutdated)
-      this.#hasRumors = false
-      this.#broadcastTargets = new Set(this.#probeOrder.next(new Set(candidates), fanOut(1 + linked().length)))
-      for (const member of this.#broadcastTargets) beat(member)
-      this.#broadcastTargets = new Set()
-    })
+    const { clock, debounceMs } = this.#deps
+    this.#timer ??= clock.after(debounceMs, () => this.broadcast())
+  }
+
+  /** Sends the changes so far without waiting for more. */
+  broadcast(): void {
+    const { linked, beat, table } = this.#deps
+    this.#timer?.cancel()
+    this.#timer = null
+    const revision = table()?.revision
+    const isPeerOutdated = (member: string): boolean => this.#revisions.get(member) !== revision
+    const candidates = this.#hasRumors ? linked() : linked().filter(isPeerOutdated)
+    this.#hasRumors = false
+    this.#broadcastTargets = new Set(this.#probeOrder.next(new Set(candidates), fanOut(1 + linked().length)))
+    for (const member of this.#broadcastTargets) beat(member)
+    this.#broadcastTargets = new Set()
   }
 }

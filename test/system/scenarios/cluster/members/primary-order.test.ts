@@ -130,3 +130,21 @@ test('an older node that joins restores the order of placement until it has left
   await scenario.until(() => scenario.cluster.serving.length === 3)
   expect(firstPlaces(await agreedRing(scenario))).toEqual([21, 21, 22])
 })
+
+test('the members learn of a switch before a client that has seen it can load the ring', async () => {
+  const latency = { minMs: 0.2, meanMs: 0, bytesPerMs: 125_000 }
+  const scenario = await Scenario.begin({ nodes: 3, partitions: 1024, latency })
+  await join(scenario)
+  const { time, hosts } = scenario.cluster
+  const switchedAt = new Map<Host, number>()
+  for (const host of hosts) {
+    const { membership } = host.node!.components!
+    membership.onChange(() => {
+      if (membership.ring?.hasBalancedOrder && !switchedAt.has(host)) switchedAt.set(host, time.now)
+    })
+  }
+  await time.runToCompletion(nodeOf(scenario.r0).putBucket('wide', { n: 4 }))
+  await scenario.until(() => switchedAt.size === hosts.length)
+  // The receipt and the client's request each cross the network once.
+  expect(Math.max(...switchedAt.values()) - Math.min(...switchedAt.values())).toBeLessThan(2 * latency.minMs)
+})
