@@ -31,7 +31,6 @@ import {
 import { Locks } from './leases/locks.ts'
 import { noClusterAdvice } from './routing/no-cluster.ts'
 import { type AnyOpenOptions, BucketOpening, type Opener } from './buckets/opening.ts'
-import { NO_RESPONSE } from './operations.ts'
 import { withRetries } from './routing/retry.ts'
 import { Session } from './session/session.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
@@ -221,12 +220,12 @@ class ClusterClient implements Client {
         call.throwIfStopped()
         const cancel = new AbortController()
         call.onStop = () => cancel.abort()
-        call.record(endpoint, NO_RESPONSE)
+        call.noteAwaited(endpoint)
         call.setDoubt(isWrite)
         const response = await endpoint.send(request, call.timeoutMs, cancel.signal)
         if (response.ok) return responseOf(endpoint.url, response, options)
         call.throwIfStopped()
-        call.record(endpoint, null)
+        call.noteAwaited(null)
         call.setDoubt(isWrite && response.outcome === 'unknown')
         if (lacksToken(response)) throw call.refused(response)
         endpoint.failed(response)

@@ -57,7 +57,8 @@ export class Call {
   readonly #topology: Topology
   /** The latest write of this call. */
   #write: Pick<Attempts<Endpoint, unknown>, 'isInDoubt' | 'outcome'> = NO_DOUBT
-  readonly #failures = new Map<Endpoint, Failure>()
+  #awaited: Endpoint | null = null
+  #failures: Map<Endpoint, Failure> | null = null
   #lastAnswer: Failure | null = null
   #reject: (error: unknown) => void = () => {}
 
@@ -152,14 +153,15 @@ export class Call {
     this.onStop = null
   }
 
-  /**
-   * Records the state of an attempt for the call's error: `NO_RESPONSE` while it is open, and null if it ends without a
-   * failure. A node's answer says more than the silence of a later attempt, so only another failure replaces it.
-   */
-  record(endpoint: Endpoint, failure: Failure | null): void {
-    const earlier = this.#failures.get(endpoint)
-    if (failure === null && earlier === NO_RESPONSE) this.#failures.delete(endpoint)
-    if (failure === null || (failure.code === 'timeout' && earlier?.status !== undefined)) return
+  /** Records the address of the open attempt, or null, for the call's error. */
+  noteAwaited(endpoint: Endpoint | null): void {
+    this.#awaited = endpoint
+  }
+
+  /** A node's answer says more than the silence of a later attempt, so a timeout does not replace it. */
+  record(endpoint: Endpoint, failure: Failure): void {
+    this.#failures ??= new Map()
+    if (failure.code === 'timeout' && this.#failures.get(endpoint)?.status !== undefined) return
     this.#failures.set(endpoint, failure)
     if (failure.problem !== undefined) this.#lastAnswer = failure
   }
@@ -214,7 +216,8 @@ export class Call {
     const sender = this.carrier ?? this
     const attempts = this.#topology.endpoints.flatMap((endpoint): Attempt[] => {
       const skipped = endpoint.isUsable(now) ? undefined : (endpoint.lastFailure ?? NO_RESPONSE)
-      const failure = sender.#failures.get(endpoint) ?? skipped
+      const last = sender.#failures?.get(endpoint)
+      const failure = endpoint === sender.#awaited && last?.status === undefined ? NO_RESPONSE : (last ?? skipped)
       if (failure === undefined) return []
       return [{ url: endpoint.url, node: endpoint.name, code: failure.code, message: this.#explain(failure) }]
     })

@@ -40,21 +40,23 @@ export async function withRetries<T extends { readonly ok: true }>(
   let abandoned: Promise<T | null> = NONE_ABANDONED
 
   const send = async (endpoint: Endpoint, timeoutMs: number): Promise<Action<Endpoint, T>> => {
-    call.record(endpoint, NO_RESPONSE)
+    call.noteAwaited(endpoint)
     if (request.isQueued !== true) attempts.onSent(0)
     const sent = request.send(endpoint, timeoutMs, attempts)
     const takesEarlierRead = !request.isWrite && abandoned !== NONE_ABANDONED
     const answer = takesEarlierRead ? Promise.race([abandoned.then((one) => one ?? sent), sent]) : sent
     const result = await (request.isHedged === true ? topology.unlessSilent(endpoint, answer, attempts) : answer)
+    call.noteAwaited(null)
     if (result === null) {
+      call.record(endpoint, NO_RESPONSE)
       abandoned = successOf(endpoint, answer)
       return attempts.onSilent(endpoint, clock.now())
     }
-    call.record(endpoint, result.ok || result === NOT_SENT ? null : result)
     if (result.ok) {
       endpoint.succeeded()
       return attempts.onSuccess(result)
     }
+    if (result !== NOT_SENT) call.record(endpoint, result)
     if (attempts.opensBreaker(result)) endpoint.failed(result)
     endpoint.clock.hasPassed(timeOfLateArrival(result) ?? 0)
     return attempts.onFailure(endpoint, result, clock.now())
