@@ -29,12 +29,15 @@ const today = new Facts()
 
 /**
  * A peer message has a counter only once it was sent, which for a rare one depends on timing. All counters have the same
- * fields, so that of `write` stands in for each message that the protocol still has.
+ * fields, so that of `write` stands in for each message that the protocol still has. A node that keeps running sends a
+ * goodbye only if two nodes happened to dial each other at once, so the heartbeat stands in for that.
  */
 function withUsualMessage(fact: string): string {
-  return fact.replace(/(?<=\.traffic\.(?:sent|received)\.(?:request|reply)\.)[\w-]+/, (type) =>
-    type in MESSAGES ? 'write' : type,
-  )
+  return fact
+    .replace(/(?<=\.traffic\.(?:sent|received)\.(?:request|reply)\.)[\w-]+/, (type) =>
+      type in MESSAGES ? 'write' : type,
+    )
+    .replace(/(?<=traffic[._]sent[._])goodbye/, 'heartbeat')
 }
 
 function stillHolds(fact: string, area: Area, version: string): boolean {
