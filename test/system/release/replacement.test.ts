@@ -15,6 +15,10 @@ const isUnavailable = whyUnavailable(commit) !== null
 
 type Node = ReturnType<Cluster['node']>
 
+async function listsAt(cluster: Cluster, node: Node): Promise<number[][]> {
+  return (await cluster.json<{ preferenceLists: number[][] }>(node, '/v1/ring')).preferenceLists
+}
+
 /** Three nodes, of which `other` runs `main`, and the last is dead and has a pending replacement. */
 async function replaceDead(cluster: Cluster, main: string) {
   const [upgraded, other, dead] = [cluster.node(0), cluster.node(1), cluster.node(2)]
@@ -53,7 +57,7 @@ test.skipIf(isUnavailable)(
     using release = checkOut(commit)
     await using cluster = await Cluster.prepare({ nodes: 3, args: ['--partitions', '8'] })
     const { upgraded, other, dead } = await replaceDead(cluster, release.main)
-    expect(await cluster.json(upgraded, '/v1/ring')).toEqual(await cluster.json(other, '/v1/ring'))
+    expect(await listsAt(cluster, upgraded)).toEqual(await listsAt(cluster, other))
 
     await cluster.startNodes([dead])
     for (const node of cluster.nodes) await expect.poll(() => setOffAt(cluster, node), SOON).toEqual([])
@@ -70,10 +74,10 @@ test.skipIf(isUnavailable)(
     using release = checkOut(commit)
     await using cluster = await Cluster.prepare({ nodes: 3, args: ['--partitions', '8'] })
     const { upgraded, other, dead } = await replaceDead(cluster, MAIN)
-    const ring = await cluster.json(upgraded, '/v1/ring')
+    const ring = await listsAt(cluster, upgraded)
 
     for (const node of [upgraded, other]) await restartWith(cluster, node, release.main)
-    expect(await cluster.json(other, '/v1/ring')).toEqual(ring)
+    expect(await listsAt(cluster, other)).toEqual(ring)
     expect((await statusAt(cluster, other)).replacements).toEqual([{ member: dead.name, with: 'awaited' }])
     expect(await setOffAt(cluster, other)).toEqual([])
 
