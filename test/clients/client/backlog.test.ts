@@ -41,11 +41,11 @@ test('a large upload proves the bandwidth to its node, until a request is late',
   expect(backlog.uploadMs(a)).toBe(2000)
 })
 
-test('a large upload that is late shows a slower link, down to 1 Mbit/s', () => {
-  const { backlog, a } = backlogOfTwo()
+test('a large upload that is late shows a slower link to all nodes, down to 1 Mbit/s', () => {
+  const { backlog, a, b } = backlogOfTwo()
   backlog.valueBytes = 250_000
   backlog.noteResult(a, LATE, 250_000, 1000)
-  expect(backlog.uploadMs(a)).toBe(2000)
+  expect([a, b].map((endpoint) => backlog.uploadMs(endpoint))).toEqual([2000, 2000])
   backlog.noteResult(a, LATE, 250_000, 60_000)
   expect(backlog.uploadMs(a)).toBe(4000)
 })

@@ -25,6 +25,8 @@ export class Backlog {
   valueBytes = 0
   /** By address, the highest bandwidth of an upload since the last one that was late. */
   readonly #bytesPerMs = new WeakMap<Endpoint, number>()
+  /** The bandwidth to any other address. A slow link to one is probably the client's own. */
+  #untriedBytesPerMs = BYTES_PER_MS_ASSUMED
   readonly #topology: Pick<Topology, 'endpoints'>
 
   constructor(topology: Pick<Topology, 'endpoints'>) {
@@ -47,14 +49,19 @@ export class Backlog {
   noteResult(endpoint: Endpoint, result: Result, bytes: number, ms: number): void {
     const isProof = bytes >= PROOF_BYTES_MIN
     if (result.ok) {
-      if (isProof) this.#bytesPerMs.set(endpoint, Math.max(bytes / ms, this.#bandwidthOf(endpoint)))
+      if (isProof) this.#learn(endpoint, Math.max(bytes / ms, this.#bandwidthOf(endpoint)))
     } else if (result.code === 'outside-fence' || result.code === 'timeout') {
       const shown = isProof ? Math.max(bytes / ms, BYTES_PER_MS_MIN) : BYTES_PER_MS_ASSUMED
-      this.#bytesPerMs.set(endpoint, Math.min(shown, this.#bandwidthOf(endpoint)))
+      this.#learn(endpoint, Math.min(shown, this.#bandwidthOf(endpoint)))
     }
   }
 
+  #learn(endpoint: Endpoint, bytesPerMs: number): void {
+    this.#bytesPerMs.set(endpoint, bytesPerMs)
+    this.#untriedBytesPerMs = Math.min(bytesPerMs, BYTES_PER_MS_ASSUMED)
+  }
+
   #bandwidthOf(endpoint: Endpoint): number {
-    return this.#bytesPerMs.get(endpoint) ?? BYTES_PER_MS_ASSUMED
+    return this.#bytesPerMs.get(endpoint) ?? this.#untriedBytesPerMs
   }
 }
