@@ -23,7 +23,7 @@ import {
   valuesOf,
   writeReceipt,
 } from './answers.ts'
-import type { RequestBatch } from './request-batch.ts'
+import { RequestBatch } from './request-batch.ts'
 import { type Call, optionsAt } from './calls.ts'
 import { answer } from '../../core/receiver.ts'
 import {
@@ -90,7 +90,7 @@ export class KeyCoordinator {
   readFastPath(call: Call<'get'>, batch: RequestBatch): ReadFastPath | null {
     const deps = this.#deps
     const { options } = call
-    if (options.explain || options.context || options.spread) return null
+    if (options.explain || options.context) return null
     const plan = batch.plan(options)
     if ('type' in plan) return null
     return new ReadFastPath(deps, batch, plan, call, {
@@ -104,6 +104,15 @@ export class KeyCoordinator {
       },
       continueInRound: (at, sent) =>
         answer(call, this.get(optionsAt(call, at), batch, roundAfterFastRead(sent, batch)), at),
+    })
+  }
+
+  /** Runs a GET as a batch of its own. Several callers may share its answer, which therefore always has a context. */
+  getShared(given: GetOptions): Promise<GetOutcome> {
+    const options = { ...given, ignoresContext: false }
+    return new Promise((resolve, reject) => {
+      const fastPath = this.readFastPath({ method: 'get', options, resolve, reject }, new RequestBatch(this.#deps))
+      if (!fastPath?.tryStart(options, 0)) resolve(this.get(options))
     })
   }
 

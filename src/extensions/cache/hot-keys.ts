@@ -40,7 +40,7 @@ export interface HotKeyStats {
 
 /** A key's reads are coalesced once it has had this many requests through this node within the sketch's window. */
 const SHARED_REQUESTS_MIN = 4
-/** With this many requests a key is hot: its reads are spread over its replicas, and it may enter the local cache. */
+/** With this many requests a key is hot: its fan-outs ask random replicas, and it may enter the local cache. */
 const HOT_REQUESTS_MIN = 16
 /**
  * A read that comes more than this long after the key's previous request is unlikely to overlap another, so it is not
@@ -87,11 +87,9 @@ export class HotKeys {
     // A read in a batch is already cheap. Coalescing it pays only if other reads are certain to join the fan-out.
     const { gapMs } = this.#sketch
     const isCoalesced = isAlone ? gapMs <= SHARED_GAP_MS_MAX : isHot && gapMs <= FAN_OUT_GAP_MS
-    const isSpread = isAlone && isHot
-    if (validity === null && !isCoalesced && !isSpread) return null
+    if (validity === null && !isCoalesced) return null
     const options = key === given.key ? given : { ...given, key }
-    if (validity !== null) return this.#throughLocalCache(options, validity)
-    return isCoalesced ? this.#coalescer.get(options) : this.#deps.read({ ...options, spread: true })
+    return validity === null ? this.#coalescer.get(options) : this.#throughLocalCache(options, validity)
   }
 
   #throughLocalCache(options: GetOptions, validity: Validity): Promise<GetOutcome> {

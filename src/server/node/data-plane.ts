@@ -178,7 +178,10 @@ export function buildDataPlane(
     nowMs,
     clusterView: clusterViewCache.current,
     notServing: lifecycle.whyNotServing,
-    read: (options) => engines[policyOf(buckets.settingsOf(options.bucket).settings).servedBy].get(options),
+    read: (options) => {
+      const engine = engines[policyOf(buckets.settingsOf(options.bucket).settings).servedBy]
+      return engine === keys ? keys.getShared(options) : engine.get(options)
+    },
     hedgeMs: timings.hedgeMs,
     memoryBytesMax: options.limits.bytesMax,
   })

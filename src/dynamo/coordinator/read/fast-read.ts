@@ -21,7 +21,7 @@ import type { FanOut, Timed } from '../replicas/fan-out.ts'
 import { FastReadRequest } from './fast-read-request.ts'
 import { type KeyPlan, keyNameIn } from '../plan.ts'
 import { afterFastAnswer, type FastReadState } from './read-decisions.ts'
-import { asksAll, distantAmong, lastResorts, slowLast, without } from './read-targets.ts'
+import { asksAll, distantAmong, lastResorts, rotated, slowLast, without } from './read-targets.ts'
 import type { ReadingDeps } from './quorum-read.ts'
 import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './round-after-fast-read.ts'
@@ -74,11 +74,12 @@ export class ReadFastPath {
 
   /** Starts the read of one item. Returns false, having done nothing, if it needs a full round anyway. */
   tryStart({ key }: Item, at: number): boolean {
-    const { ring, self } = this.plan
+    const { ring, self, options } = this.plan
     const name = keyNameIn(this.plan, key)
     const { readers, others } = ring.quorumsOf(name.partition)
     if (others !== null || this.#local === null) return false
-    const targets = without(readers, lastResorts(this.deps.replicas, self, readers, this.rules.quorum))
+    const order = options.spread ? rotated(readers, self, this.deps.random.next()) : readers
+    const targets = without(order, lastResorts(this.deps.replicas, self, readers, this.rules.quorum))
     const own = targets.includes(self) ? this.#local(name, null) : null
     invariant(own !== 'as-expected', 'a replica answers "as expected" only to a read that expects a version')
     // The local copy cannot answer at once, for example because it is not durable yet.
@@ -155,7 +156,7 @@ class FastRead extends FastReadRequest implements Timed {
   #askOthers(): void {
     const { deps, width, rules, plan } = this.#fastPath
     // Reads that start together prefer the same peer, so that they share one message.
-    const preferred = rules.quorum === 1 ? undefined : deps.replicas.preferredReader
+    const preferred = rules.quorum === 1 || plan.options.spread ? undefined : deps.replicas.preferredReader
     const { slow } = deps.replicas
     const distant = distantAmong(deps.replicas, plan, this.primaries, rules.quorum)
     let asked = this.#agreeing

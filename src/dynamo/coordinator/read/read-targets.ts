@@ -20,7 +20,7 @@ export interface ReadTargetDeps {
  */
 export function readOrder({ replicas, random }: ReadTargetDeps, plan: KeyPlan): readonly string[] {
   const { primaries, r, options } = plan
-  if (options.spread) return rotatedPrimaries(plan, random.next())
+  if (options.spread) return rotated(primaries, plan.self, random.next())
   const peer = replicas.preferredReader
   if (peer === undefined || r === 1 || primaries[0] === peer || !primaries.includes(peer)) return primaries
   return [peer, ...primaries.filter((primary) => primary !== peer)]
@@ -111,9 +111,9 @@ export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, 
 }
 
 /** The primaries with this node first, if it is one, and the others rotated by `fraction` (0..1) of their number. */
-function rotatedPrimaries({ primaries, self }: KeyPlan, fraction: number): readonly string[] {
+export function rotated(primaries: readonly string[], self: string, fraction: number): readonly string[] {
   const others = primaries.filter((primary) => primary !== self)
   const first = Math.floor(fraction * others.length)
-  const rotated = [...others.slice(first), ...others.slice(0, first)]
-  return primaries.includes(self) ? [self, ...rotated] : rotated
+  const peers = [...others.slice(first), ...others.slice(0, first)]
+  return primaries.includes(self) ? [self, ...peers] : peers
 }

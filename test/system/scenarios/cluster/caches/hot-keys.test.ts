@@ -38,6 +38,12 @@ function watchReads(s: Scenario, hosts: readonly Host[], delayMs = 0): string[] 
       asked.push(member)
       read(member, question, deadlineAt, (answer) => void s.cluster.time.after(delayMs, () => done(answer)))
     }
+    const queueRead = replicas.queueRead.bind(replicas)
+    replicas.queueRead = (member, queued, isPaxosRead) => {
+      asked.push(member)
+      const done: typeof queued.done = (answer) => void s.cluster.time.after(delayMs, () => queued.done(answer, member))
+      return queueRead(member, { payload: queued.payload, deadlineAt: queued.deadlineAt, done }, isPaxosRead)
+    }
   }
   return asked
 }
@@ -137,6 +143,18 @@ describe('coalescing', () => {
     expect([plain?.explain, explained?.explain?.length !== undefined]).toEqual([undefined, true])
     expect([plain?.receipt.required, one?.receipt.required]).toEqual([2, 1])
     expect(ahead.map(textOf)).toEqual(['context-not-reached', 'context-not-reached'])
+  })
+
+  test('a caller gets a context although it shares the read of one that needs none', async () => {
+    const s = await Scenario.begin({ bucket: { conflict: 'lww' } })
+    await s.write(s.r0, 'tea', { w: 'all' })
+    const alone = await s.get(s.f)
+    await heat(s, s.f)
+    const plain = { ignoresContext: true }
+    const [, , shared] = await all(s, [begin(s.f, plain), begin(s.f, plain), begin(s.f)])
+    expect(s.f.node?.components?.hotKeys.stats.coalescedReads).toBeGreaterThan(0)
+    expect(alone).toMatchObject({ type: 'found', etag: expect.stringMatching(/./) })
+    expect(shared).toEqual(alone)
   })
 
   test('the reads of a hot key are spread over all its replicas', async () => {
