@@ -4,7 +4,7 @@
 // Invariant: this node votes only after another acceptor has.
 
 import { AdoptableRequests } from '../../dynamo/coordinator/read/adoptable-requests.ts'
-import type { Queued } from '../../dynamo/coordinator/replicas/replica-batches.ts'
+import type { Queued } from '../../dynamo/coordinator/replicas/single-requests.ts'
 import type { AtomicPayload } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { AcceptReply, AcceptRequest } from '../../support/protocol/atomic-messages.ts'
 import { withoutBase } from './accept-order.ts'

@@ -12,7 +12,7 @@ import {
   orFailure,
 } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import { nearFirst, type ReadOrigin } from '../../dynamo/coordinator/read/read-targets.ts'
-import type { Queued } from '../../dynamo/coordinator/replicas/replica-batches.ts'
+import type { Queued } from '../../dynamo/coordinator/replicas/single-requests.ts'
 import type { AtomicPayload, Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import {
   type Ballot,

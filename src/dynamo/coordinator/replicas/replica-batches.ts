@@ -25,19 +25,12 @@ import {
   SETTINGS_NOT_FINAL,
   type WriteAnswer,
 } from './replica-answers.ts'
-import type { Caller, SendingDeps, SingleRequests } from './single-requests.ts'
+import type { Caller, Queued, SendingDeps, SingleRequests } from './single-requests.ts'
 
 export interface Batching extends Pick<SendingDeps, 'featureLevels' | 'monotonic'> {
   readonly schedule: Schedule
   /** The smallest batch. Fewer requests are sent one by one. */
   readonly keysMin: number
-}
-
-/** A request that waits for the end of the turn. */
-export interface Queued<Payload, Answer> {
-  readonly payload: Payload
-  readonly deadlineAt: number
-  done(answer: Answer | RequestFailure, member: string): void
 }
 
 /** How requests of one kind are sent, alone or in a batch. */
@@ -154,8 +147,7 @@ type ReadKind = BatchKind<ReplicaRead, ReadAnswer>
 export function readKind(deps: SendingDeps, caller: Caller, singles: SingleRequests): ReadKind {
   return {
     needs: 'read-batch',
-    sendAlone: (member, read) =>
-      singles.readFrom(member, read.payload, read.deadlineAt, (answer) => read.done(answer, member)),
+    sendAlone: (member, read) => singles.readFrom(member, read),
     sendAll: readBatchSender(deps, caller, { isPaxosRead: false }),
   }
 }
@@ -194,8 +186,7 @@ export function writeKind(
 ): BatchKind<OutgoingWrite, WriteAnswer> {
   return {
     needs: 'write-batch',
-    sendAlone: (member, write) =>
-      singles.write(member, write.payload, null, write.deadlineAt, (answer) => write.done(answer, member)),
+    sendAlone: (member, write) => singles.write(member, null, write),
     sendAll: (member, writes, budgetMs, done) => {
       const configVersion = caller.configVersionOf(writes[0]?.name.bucket ?? '')
       if (configVersion === null) return done(SETTINGS_NOT_FINAL)

@@ -26,16 +26,8 @@ import {
   SETTINGS_NOT_FINAL,
   type WriteAnswer,
 } from './replica-answers.ts'
-import {
-  atomicKind,
-  type Batching,
-  type Queued,
-  readKind,
-  ReplicaBatches,
-  voteKind,
-  writeKind,
-} from './replica-batches.ts'
-import { type Caller, type SendingDeps, SingleRequests } from './single-requests.ts'
+import { atomicKind, type Batching, readKind, ReplicaBatches, voteKind, writeKind } from './replica-batches.ts'
+import { type Caller, type Queued, type SendingDeps, SingleRequests } from './single-requests.ts'
 
 /** Synchronizes the member table or bucket settings with a peer. Implemented in `cluster`. */
 export interface TableSync {
@@ -123,14 +115,15 @@ export class Replicas implements Caller {
     const write = request.payload
     const fitsBatch = hintFor === null && write.intent === 'client' && !write.mergedAway && !write.relaxesLimits
     if (fitsBatch) this.#writes.add(member, write.name.bucket, roughBytesOf(write), request)
-    else this.#singles.write(member, write, hintFor, request.deadlineAt, (answer) => request.done(answer, member))
+    else this.#singles.write(member, hintFor, request)
   }
 
   /** Reads the key state from `member`. `done` runs once, possibly synchronously. */
   read(member: string, request: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
-    if (member === this.#deps.clusterView().self) this.#singles.readHere(request, deadlineAt, done)
-    else if (request.fallback || request.mustInclude) this.#singles.readFrom(member, request, deadlineAt, done)
-    else this.#reads.add(member, request.name.bucket, request.name.key.length, { payload: request, deadlineAt, done })
+    if (member === this.#deps.clusterView().self) return this.#singles.readHere(request, deadlineAt, done)
+    const queued = { payload: request, deadlineAt, done }
+    if (request.fallback || request.mustInclude) this.#singles.readFrom(member, queued)
+    else this.#reads.add(member, request.name.bucket, request.name.key.length, queued)
   }
 
   /** Sends a plain read to a peer, batched with this turn's other reads. Returns false if the peer cannot be asked. */

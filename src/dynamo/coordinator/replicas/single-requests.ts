@@ -39,6 +39,13 @@ export interface SendingDeps {
   readonly hybridNow: () => HybridTime
 }
 
+/** A request to a replica. It may wait for the end of the turn, to join a batch. */
+export interface Queued<Payload, Answer> {
+  readonly payload: Payload
+  readonly deadlineAt: number
+  done(answer: Answer | RequestFailure, member: string): void
+}
+
 /** The part of `Replicas` on which single requests and batches are built. */
 export interface Caller {
   call<R extends Request>(
@@ -69,16 +76,21 @@ export class SingleRequests {
 
   write(
     member: string,
-    write: OutgoingWrite,
     hintFor: string | null,
-    deadlineAt: number,
-    done: (answer: WriteAnswer) => void,
+    request: Queued<OutgoingWrite, WriteAnswer>,
+    attempt: number = 1,
   ): void {
-    this.#withRetries(write.name.bucket, deadlineAt, done, (configVersion, budgetMs, onAnswer) =>
-      member === this.#deps.clusterView().self
-        ? this.#writeLocal(write, hintFor, configVersion, budgetMs, onAnswer)
-        : this.#writeRemote(member, write, hintFor, configVersion, budgetMs, onAnswer),
-    )
+    const write = request.payload
+    const budgetMs = request.deadlineAt - this.#deps.monotonic()
+    if (budgetMs <= 0) return request.done(outOfTime(attempt), member)
+    const configVersion = this.#caller.configVersionOf(write.name.bucket)
+    if (configVersion === null) return request.done(SETTINGS_NOT_FINAL, member)
+    const onAnswer = (answer: WriteAnswer): void => {
+      if (isRepeated(answer, attempt)) this.write(member, hintFor, request, attempt + 1)
+      else request.done(answer, member)
+    }
+    if (member === this.#deps.clusterView().self) this.#writeLocal(write, hintFor, configVersion, budgetMs, onAnswer)
+    else this.#writeRemote(member, write, hintFor, configVersion, budgetMs, onAnswer)
   }
 
   #writeLocal(
@@ -154,75 +166,58 @@ export class SingleRequests {
 
   /** Reads this node's own copy, or its hints. */
   readHere(read: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
-    const budgetMs = deadlineAt - this.#deps.monotonic()
-    const configVersion = this.#caller.configVersionOf(read.name.bucket)
-    if (budgetMs <= 0) done(NOT_SENT)
-    else if (configVersion === null) done(SETTINGS_NOT_FINAL)
-    else this.#readLocal(read, configVersion, budgetMs, done)
-  }
-
-  readFrom(member: string, read: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
-    this.#withRetries(read.name.bucket, deadlineAt, done, (configVersion, budgetMs, onAnswer) =>
-      this.#readRemote(member, read, configVersion, budgetMs, onAnswer),
-    )
-  }
-
-  #readLocal(
-    read: ReplicaRead,
-    configVersion: ConfigVersion,
-    budgetMs: number,
-    onAnswer: (answer: ReadAnswer) => void,
-  ): void {
+    const { monotonic, hybridNow, service } = this.#deps
     const { name, fallback, mustInclude = null } = read
-    const time = this.#deps.hybridNow()
-    const localRead = fallback
-      ? this.#deps.service.readHints(name, configVersion, mustInclude, budgetMs)
-      : this.#deps.service.localRead(name, configVersion, mustInclude, budgetMs)
-    if (localRead instanceof Promise)
-      void localRead.then((late) => onAnswer(localReadAnswer(late, time)), failWith(onAnswer))
-    else onAnswer(localReadAnswer(localRead, time))
-  }
-
-  #readRemote(
-    member: string,
-    read: ReplicaRead,
-    configVersion: ConfigVersion,
-    budgetMs: number,
-    onAnswer: (answer: ReadAnswer) => void,
-  ): void {
-    const { name, fallback = false, expect, mustInclude = null, trace = null } = read
-    const request: ReadRequest = {
-      type: 'read',
-      bucket: name.bucket,
-      key: name.key,
-      partition: name.partition,
-      expectDigest: expect && expectedDigest(expect),
-      mustInclude: mustInclude && encodeDotSet(mustInclude),
-      fallback,
-      membersDigest: configVersion.membersDigest,
-      settingsVersion: configVersion.settingsVersion,
-      ...(read.ownCopyOnly && { ownCopyOnly: true }),
-    }
-    this.#caller.call(member, request, { budgetMs, trace, time: this.#deps.hybridNow() }, (reply, time = 0) =>
-      onAnswer(reply.type === 'read' ? orFailure(() => remoteReadAnswer(expect, reply, time)) : reply),
-    )
-  }
-
-  /** Calls `ask`, and retries while the peer refuses because of a stale member table or bucket settings. */
-  #withRetries<A extends WriteAnswer | ReadAnswer>(
-    bucket: string,
-    deadlineAt: number,
-    done: (answer: A | RequestFailure) => void,
-    ask: (configVersion: ConfigVersion, budgetMs: number, onAnswer: (answer: A | RequestFailure) => void) => void,
-    attempt: number = 1,
-  ): void {
-    const budgetMs = deadlineAt - this.#deps.monotonic()
-    if (budgetMs <= 0) return done(attempt === 1 ? NOT_SENT : { type: 'refused', reason: 'stale-members' })
-    const configVersion = this.#caller.configVersionOf(bucket)
+    const budgetMs = deadlineAt - monotonic()
+    if (budgetMs <= 0) return done(NOT_SENT)
+    const configVersion = this.#caller.configVersionOf(name.bucket)
     if (configVersion === null) return done(SETTINGS_NOT_FINAL)
-    ask(configVersion, budgetMs, (answer) => {
-      if (attempt < ATTEMPTS_MAX && isStale(answer)) this.#withRetries(bucket, deadlineAt, done, ask, attempt + 1)
-      else done(answer)
+    const time = hybridNow()
+    const localRead = fallback
+      ? service.readHints(name, configVersion, mustInclude, budgetMs)
+      : service.localRead(name, configVersion, mustInclude, budgetMs)
+    if (localRead instanceof Promise) void localRead.then((late) => done(localReadAnswer(late, time)), failWith(done))
+    else done(localReadAnswer(localRead, time))
+  }
+
+  readFrom(member: string, request: Queued<ReplicaRead, ReadAnswer>, attempt: number = 1): void {
+    const read = request.payload
+    const { expect, trace = null } = read
+    const budgetMs = request.deadlineAt - this.#deps.monotonic()
+    if (budgetMs <= 0) return request.done(outOfTime(attempt), member)
+    const configVersion = this.#caller.configVersionOf(read.name.bucket)
+    if (configVersion === null) return request.done(SETTINGS_NOT_FINAL, member)
+    const options = { budgetMs, trace, time: this.#deps.hybridNow() }
+    this.#caller.call(member, readRequestOf(read, configVersion), options, (reply, time = 0) => {
+      const answer = reply.type === 'read' ? orFailure(() => remoteReadAnswer(expect, reply, time)) : reply
+      if (isRepeated(answer, attempt)) this.readFrom(member, request, attempt + 1)
+      else request.done(answer, member)
     })
   }
+}
+
+function readRequestOf(read: ReplicaRead, { membersDigest, settingsVersion }: ConfigVersion): ReadRequest {
+  const { name, fallback = false, expect, mustInclude = null } = read
+  const request: ReadRequest = {
+    type: 'read',
+    bucket: name.bucket,
+    key: name.key,
+    partition: name.partition,
+    expectDigest: expect && expectedDigest(expect),
+    mustInclude: mustInclude && encodeDotSet(mustInclude),
+    fallback,
+    membersDigest,
+    settingsVersion,
+  }
+  return read.ownCopyOnly ? { ...request, ownCopyOnly: true } : request
+}
+
+/** Whether the peer has refused because of a stale member table or bucket settings, and is asked again. */
+function isRepeated(answer: WriteAnswer | ReadAnswer, attempt: number): boolean {
+  return attempt < ATTEMPTS_MAX && isStale(answer)
+}
+
+/** The answer to a request that has no time left for this attempt. */
+function outOfTime(attempt: number): RequestFailure {
+  return attempt === 1 ? NOT_SENT : { type: 'refused', reason: 'stale-members' }
 }
