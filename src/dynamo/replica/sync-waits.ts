@@ -7,28 +7,30 @@
 // Invariants: a waiter that timed out leaves nothing behind, and each WAL promise gets one handler however many wait on
 // it. A timeout fires no earlier than its budget and at most three ticks later.
 
-import { invariant, QuorateError } from '../../errors.ts'
+import { QuorateError } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
 
 const TICK_MS = 100
 
 interface Group {
-  readonly batch: Promise<void>
   /** The tick at which these waiters time out, or Infinity if they have no timeout. */
   readonly tick: number
   readonly done: PromiseWithResolvers<void>
   count: number
 }
 
+interface Batch {
+  /** The WAL's promise for a group commit, which all its waiters share. */
+  readonly promise: Promise<void>
+  groups: Group[]
+}
+
 export class SyncWaits {
   readonly #storage: Pick<Storage, 'isSynced' | 'synced'>
   readonly #clock: Clock
-  /** Groups by the WAL's promise for their batch, which all waiters for that batch share. */
-  readonly #batches = new Map<Promise<void>, Group[]>()
-  /** The group used last, which the next waiter nearly always joins too. */
-  #recent: Group | null = null
-  #count = 0
+  /** There are seldom more than two. A Map would allocate a new table whenever it becomes empty. */
+  #batches: Batch[] = []
   /** Whether the timeout check is scheduled. It runs once per tick while any waiter has a timeout. */
   #isChecking = false
 
@@ -38,7 +40,7 @@ export class SyncWaits {
   }
 
   get count(): number {
-    return this.#count
+    return this.#batches.flatMap(({ groups }) => groups).reduce((sum, { count }) => sum + count, 0)
   }
 
   /**
@@ -51,49 +53,37 @@ export class SyncWaits {
   }
 
   /** Like `synced`, for any promise of the storage that many callers share. */
-  until<T>(batch: Promise<void>, value: T, budgetMs: number = Infinity): Promise<T> {
+  until<T>(promise: Promise<void>, value: T, budgetMs: number = Infinity): Promise<T> {
     const tick = Math.ceil((this.#clock.monotonic() + budgetMs) / TICK_MS)
-    let group = this.#recent
-    if (group?.batch !== batch || group.tick !== tick) {
-      group = this.#groupOf(batch, tick)
-      this.#recent = group
+    const { groups } = this.#batches.findLast((batch) => batch.promise === promise) ?? this.#begin(promise)
+    let group = groups.findLast((known) => known.tick === tick)
+    if (group === undefined) {
+      group = { tick, done: Promise.withResolvers<void>(), count: 0 }
+      groups.push(group)
+      if (!this.#isChecking && tick < Infinity) this.#checkLater()
     }
     group.count++
-    this.#count++
     return group.done.promise.then(() => value)
   }
 
-  #groupOf(batch: Promise<void>, tick: number): Group {
-    const groups = this.#batches.get(batch) ?? this.#begin(batch)
-    const known = groups.find((group) => group.tick === tick)
-    if (known) return known
-    const group = { batch, tick, done: Promise.withResolvers<void>(), count: 0 }
-    groups.push(group)
-    if (!this.#isChecking && tick < Infinity) this.#checkLater()
-    return group
-  }
-
-  #begin(batch: Promise<void>): Group[] {
-    const groups: Group[] = []
-    this.#batches.set(batch, groups)
-    batch.then(
-      () => this.#end(batch, ({ done }) => done.resolve()),
-      (error: unknown) => this.#end(batch, ({ done }) => done.reject(error)),
+  #begin(promise: Promise<void>): Batch {
+    const batch: Batch = { promise, groups: [] }
+    this.#batches.push(batch)
+    promise.then(
+      () => {
+        for (const { done } of this.#end(batch)) done.resolve()
+      },
+      (error: unknown) => {
+        for (const { done } of this.#end(batch)) done.reject(error)
+      },
     )
-    return groups
+    return batch
   }
 
-  #end(batch: Promise<void>, complete: (group: Group) => void): void {
-    const groups = this.#batches.get(batch) ?? []
-    this.#batches.delete(batch)
-    for (const group of groups) this.#release(group, complete)
-  }
-
-  #release(group: Group, complete: (group: Group) => void): void {
-    if (this.#recent === group) this.#recent = null
-    this.#count -= group.count
-    invariant(this.#count >= 0, 'each waiter for a sync is released once')
-    complete(group)
+  /** Forgets the batch, and returns the groups that still wait for it. */
+  #end(batch: Batch): readonly Group[] {
+    this.#batches = this.#batches.filter((other) => other !== batch)
+    return batch.groups
   }
 
   #checkLater(): void {
@@ -105,11 +95,10 @@ export class SyncWaits {
     const tick = Math.floor(this.#clock.monotonic() / TICK_MS)
     this.#isChecking = false
     let isAwaited = false
-    for (const [batch, groups] of this.#batches) {
-      const rest = groups.filter((group) => group.tick >= tick)
-      this.#batches.set(batch, rest)
-      isAwaited ||= rest.some((group) => group.tick < Infinity)
-      for (const group of groups) if (group.tick < tick) this.#release(group, giveUp)
+    for (const batch of this.#batches) {
+      for (const group of batch.groups) if (group.tick < tick) giveUp(group)
+      batch.groups = batch.groups.filter((group) => group.tick >= tick)
+      isAwaited ||= batch.groups.some((group) => group.tick < Infinity)
     }
     if (isAwaited) this.#checkLater()
   }

@@ -96,8 +96,8 @@ export class FrameBuilder implements EntrySink {
 
   /** The frame's bytes, header first. Nothing may be added afterwards. */
   seal(kind: FrameKind, saltCrc: number, sequence: number): Uint8Array[] {
-    const { header, body } = this.#finish()
-    writeHeader(header, kind, saltCrc, this.#place(sequence), checksumOf(body, saltCrc))
+    const { first, body } = this.#finish()
+    writeHeader(first, kind, saltCrc, this.#place(sequence), checksumOf(body, saltCrc))
     return this.#chunks
   }
 
@@ -112,18 +112,19 @@ export class FrameBuilder implements EntrySink {
     turn: () => Promise<void>,
   ): Promise<Uint8Array[]> | null {
     if (this.bytes <= 2 * CHECKSUM_SLICE_BYTES) return null
-    const { header, body } = this.#finish()
+    const { first, body } = this.#finish()
     const place = this.#place(sequence)
     return checksumInSlices(body, saltCrc, turn).then((checksum) => {
-      writeHeader(header, kind, saltCrc, place, checksum)
+      writeHeader(first, kind, saltCrc, place, checksum)
       return this.#chunks
     })
   }
 
-  #finish(): { readonly header: Uint8Array; readonly body: readonly Uint8Array[] } {
+  /** `first` is the chunk that begins with the space for the header. */
+  #finish(): { readonly first: Uint8Array; readonly body: readonly Uint8Array[] } {
     if (this.#writer.length > 0) this.#chunks.push(this.#writer.finish())
-    const [first, ...rest] = this.#chunks as [Uint8Array, ...Uint8Array[]]
-    return { header: first.subarray(0, FRAME_HEADER_BYTES), body: [first.subarray(FRAME_HEADER_BYTES), ...rest] }
+    const first = this.#chunks[0] as Uint8Array
+    return { first, body: this.#chunks.with(0, first.subarray(FRAME_HEADER_BYTES)) }
   }
 
   #place(sequence: number): FramePlace {
@@ -190,6 +191,11 @@ export function sealFrame(
   return [header, ...body]
 }
 
+/** Every header is assembled here, because a lone write would spend more on views of its frame than on the header. */
+const scratch = Buffer.alloc(FRAME_HEADER_BYTES)
+const scratchBeforeChecksum = scratch.subarray(0, 32)
+
+/** Writes the header to the start of `into`. */
 function writeHeader(
   into: Uint8Array,
   kind: FrameKind,
@@ -197,12 +203,17 @@ function writeHeader(
   frame: FramePlace,
   { bytes, crc }: Checksum,
 ): void {
-  const header = Buffer.from(into.buffer, into.byteOffset, FRAME_HEADER_BYTES)
-  header.set(FRAME_MAGIC[kind], 0)
-  header.writeUInt32LE(bytes, 4)
-  header.writeUInt32LE(crc, 8)
-  header.writeBigUInt64LE(BigInt(frame.sequence), 12)
-  header.writeBigUInt64LE(BigInt(frame.firstLsn), 20)
-  header.writeUInt32LE(frame.count, 28)
-  header.writeUInt32LE(crc32(header.subarray(0, 32), saltCrc), 32)
+  scratch.set(FRAME_MAGIC[kind], 0)
+  scratch.writeUInt32LE(bytes, 4)
+  scratch.writeUInt32LE(crc, 8)
+  writeUInt64(frame.sequence, 12)
+  writeUInt64(frame.firstLsn, 20)
+  scratch.writeUInt32LE(frame.count, 28)
+  scratch.writeUInt32LE(crc32(scratchBeforeChecksum, saltCrc), 32)
+  into.set(scratch)
+}
+
+function writeUInt64(value: number, at: number): void {
+  scratch.writeUInt32LE(value % 2 ** 32, at)
+  scratch.writeUInt32LE(Math.floor(value / 2 ** 32), at + 4)
 }
