@@ -153,7 +153,7 @@ describe('coalescing', () => {
     const plain = { ignoresContext: true }
     const [, , shared] = await all(s, [begin(s.f, plain), begin(s.f, plain), begin(s.f)])
     expect(s.f.node?.components?.hotKeys.stats.coalescedReads).toBeGreaterThan(0)
-    expect(alone).toMatchObject({ type: 'found', etag: expect.stringMatching(/./) })
+    expect(alone.type === 'found' && alone.etag).toBeTruthy()
     expect(shared).toEqual(alone)
   })
 
