@@ -99,7 +99,7 @@ export function isNotApplied(answer: Answer): boolean {
 
 /**
  * A busy machine can pause a node, which may then refuse an idempotent write and ask for it again ("Paused nodes" in
- * docs/specification/guarantees.md). Any other answer is returned.
+ * docs/reference/guarantees.md). Any other answer is returned.
  */
 export async function resendAfterPause(send: () => Promise<Answer>): Promise<Answer> {
   const giveUpAt = performance.now() + TIMEOUT_MS

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 
-const page = readFileSync(new URL('../../../docs/specification/guarantees.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/reference/guarantees.md', import.meta.url), 'utf8')
 
 /** The rows whose first cell is this letter and a number, with their last cell. */
 const rowsOf = (letter: string) =>

@@ -3,6 +3,7 @@
 // - A touched version has the expiry that a client asked for, and is not shown beyond it (G15).
 // - A strict touch holds for every later strict read (G9).
 // - A replica accepts a touch only while it holds that value or a later one (G4).
+// A touch reads the latest value and writes all of it back, so it is strict only if both steps were.
 
 import { formatDot, sameDot } from '../../../core/causality/dot.ts'
 import { type Version, originOf } from '../../../core/causality/version.ts'

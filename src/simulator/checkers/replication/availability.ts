@@ -1,6 +1,10 @@
 // Checks G11: an operation succeeds within its timeout if its coordinator can reach enough members. A failure is right
 // if faults affected too many of them while it ran (`evidence/stability.ts`). Any other failure is a violation, unless
 // one of the limits in the manual's section on availability excuses it.
+//
+// A corrected clock serves again within 2.5 s if its node reaches the peers that disagreed, and otherwise within 30 s.
+// A touch that races the end of its value fails only if no strict read can tell which of them won. A replica with a
+// damaged value answers a read once another has supplied the value.
 
 import type { Level } from '../../../core/membership/bucket-settings.ts'
 import { effectiveQuorum, resolveQuorum } from '../../../core/quorum/level.ts'

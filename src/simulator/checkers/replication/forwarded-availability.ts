@@ -1,5 +1,7 @@
 // Checks G11 for atomic keys, counters, sets and maps. Their writes may be forwarded to one primary replica and queue
 // behind the key's other writes, so a fault of any primary can fail them. They must succeed while there is none.
+// A read of an atomic key can fail in the same way, because it may have to complete a write. A lost message can hold up
+// an atomic key for a second, and a snapshot for a quarter of a second.
 
 import { storedNameOf } from '../../../core/bucket-generation.ts'
 import { hasMajorities } from '../../../core/quorum/cover.ts'

@@ -1,5 +1,10 @@
 // Checks G4 without waiting for a read: no primary purges a tombstone or an expired version while another primary has
 // not received it and may still serve the value that it superseded.
+//
+// In an `lww` bucket without eviction, a tombstone must also defeat older writes that still wait as hints. It stays for
+// up to an hour, until every member is reachable and has delivered the hints that it stored before the DELETE. Hints
+// for a full member do not hold it up. A strict write that is concurrent with the DELETE may arrive after the purge. It
+// then wins, even if its timestamp is the earlier one.
 
 import { type Dot, formatDot } from '../../../core/causality/dot.ts'
 import { primaryKnows, readersOf, recordAt, storageOf } from '../../evidence/holdings.ts'

@@ -3,6 +3,12 @@
 //
 // During a membership change, only the coordinator knows which of two ring layouts it used. The checker then accepts
 // the roles that the response reports.
+//
+// Three conditions of a strict receipt need a reason:
+// - A replica that has lost its disk has also forgotten which buckets were created, cleared or deleted.
+// - Once an `lww` key holds another value, no replica can tell whether a retried write was rightly replaced by a later
+//   one, or lost to an earlier one.
+// - If the replies in a memory bucket take more than a second, a replica could have crashed and synced meanwhile.
 
 import { type Dot, formatDot } from '../../../core/causality/dot.ts'
 import type { ExplainEntry, Receipt } from '../../../dynamo/coordinator/operations.ts'
