@@ -570,7 +570,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
     await stop()
     const dump = join(directory, 'dump.rdb')
     const before = [statSync(dump).ino, readFileSync(dump)]
-    const guide = readFileSync(join(import.meta.dirname, '../../../docs/guides/from-redis.md'), 'utf8')
+    const guide = readFileSync(join(import.meta.dirname, '../../../docs/guides/redis.md'), 'utf8')
     const [recipe = ''] = /^redis-server .*/m.exec(guide) ?? []
     expect((await runImport(dump)).stderr).toContain(recipe.replace('dump.rdb', 'FILE'))
     const { port, release } = await reservePorts()
