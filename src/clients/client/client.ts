@@ -57,7 +57,13 @@ const NO_CLUSTER_WARNING_MS = 1000
 
 type Urls = string | URL | readonly (string | URL)[]
 
-/** Returns a client once a node has answered. One URL is enough, because the client learns the others. */
+/**
+ * Returns a client once a node has answered. One URL is enough, because the client learns the others. It retries until
+ * `timeout`.
+ *
+ * `urls` is a URL, an array, or a list separated by commas. `host` and `host:port` mean HTTP, on port 7480 by default.
+ * A URL may have a path prefix, for a proxy that removes it.
+ */
 export async function connect(urls: Urls, options: ClientOptions & Pick<WaitOptions, 'signal'> = {}): Promise<Client> {
   checkOptions(options, [...CLIENT_OPTIONS, 'signal'])
   const { signal, ...rest } = options

@@ -16,9 +16,9 @@ test('the client knows exactly the codes of a node', () => {
   expect(NODE_ERROR_CODES).toEqual(Object.keys(PROBLEMS).sort())
 })
 
-test('the reference names exactly the codes that only the client gives', () => {
-  const reference = readFileSync(`${import.meta.dirname}/../../../docs/reference/client.md`, 'utf8')
-  const table = /^\| Class \|.*?\n\n/ms.exec(reference)?.[0] ?? ''
+test('the guide names exactly the codes that only the client gives', () => {
+  const guide = readFileSync(`${import.meta.dirname}/../../../docs/guides/client.md`, 'utf8')
+  const table = /^\| Class \|.*?\n\n/ms.exec(guide)?.[0] ?? ''
   const calls = ['cause', 'update', 'transaction', 'lock']
   const named = table.match(/(?<=`)[a-z-]+(?=`)/g)?.filter((code) => !calls.includes(code) && !(code in PROBLEMS))
   expect(named?.sort()).toEqual(CLIENT_ERROR_CODES)

@@ -1,24 +1,41 @@
 // The cart of the client's guide, taken from the page, keeps additions and removals of concurrent writers.
 
+import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
+import { promisify } from 'node:util'
 import { runInThisContext } from 'node:vm'
 import { expect, test } from 'vitest'
+import { startCluster } from '../../../src/tools/testing/index.ts'
 
 type Cart = Record<string, { quantity: number }>
 interface Example {
   readonly merge: (siblings: Cart[]) => Cart
-  readonly withQuantity: (item: string, quantity: number) => (cart?: Cart) => Cart
+  readonly withQuantity: (cart: Cart | undefined, item: string, quantity: number) => Cart
 }
 
+const ROOT = `${import.meta.dirname}/../../..`
+const GUIDE = readFileSync(`${ROOT}/docs/guides/client.md`, 'utf8')
+const [, PROGRAM = '', OUTPUT = ''] = /^## Concurrent writes.*?```ts\n(.*?)```.*?```text\n(.*?)```/ms.exec(GUIDE) ?? []
+
 test('the merge of the guide brings no removed item back, in any order', () => {
-  const guide = readFileSync(`${import.meta.dirname}/../../../docs/guides/client.md`, 'utf8')
-  const code = stripTypeScriptTypes(/^type Cart =.*?(?=^const carts)/ms.exec(guide)?.[0] ?? '')
+  const code = stripTypeScriptTypes(/^type Cart =.*?(?=^const phoneDb)/ms.exec(PROGRAM)?.[0] ?? '')
   const { merge, withQuantity } = runInThisContext(`(() => { ${code}; return { merge, withQuantity } })()`) as Example
-  const shared = withQuantity('tea', 1)(withQuantity('milk', 2)())
-  const siblings = [withQuantity('milk', 0)(shared), withQuantity('eggs', 6)(shared), shared]
+  const shared = withQuantity(withQuantity(undefined, 'milk', 2), 'tea', 1)
+  const siblings = [withQuantity(shared, 'milk', 0), withQuantity(shared, 'eggs', 6), shared]
   for (const merged of [merge(siblings), merge(siblings.toReversed())]) {
     expect(merged).toMatchObject({ milk: { quantity: 0 }, tea: { quantity: 1 }, eggs: { quantity: 6 } })
-    expect(merge([withQuantity('milk', 1)(merged), ...siblings])).toMatchObject({ milk: { quantity: 1 } })
+    expect(merge([withQuantity(merged, 'milk', 1), ...siblings])).toMatchObject({ milk: { quantity: 1 } })
+  }
+})
+
+test('the cart program prints what the guide shows, also on a second run', { timeout: 120_000 }, async () => {
+  await using cluster = await startCluster({ nodes: 1, memory: true })
+  const program = PROGRAM.replaceAll(/(?<=connect\(')[^']+/g, cluster.urls[0])
+  expect(program).toContain(cluster.urls[0])
+  const args = ['--conditions=quorate-source', '--input-type=module-typescript', '--eval', program]
+  for (let run = 0; run < 2; run++) {
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT })
+    expect(stdout).toBe(OUTPUT)
   }
 })

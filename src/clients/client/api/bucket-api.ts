@@ -34,6 +34,10 @@ import type {
   WriteResult,
 } from './types.ts'
 
+/**
+ * A held lock. Clearing or deleting the bucket frees it at once, but the holder notices only at its next renewal. A
+ * backup includes held locks, with their expiry.
+ */
 export interface Lock extends AsyncDisposable {
   readonly key: string
   /**
@@ -41,13 +45,19 @@ export interface Lock extends AsyncDisposable {
    * it has seen.
    */
   readonly fencingToken: number
-  /** Aborts, with a `LockLostError`, when the lock is released, or before it can have passed to another holder. */
+  /**
+   * Aborts, with a `LockLostError`, when the lock is released, or before it can have passed to another holder. Its
+   * listeners run in the async context of the call of `lock`.
+   */
   readonly signal: AbortSignal
   /** Releases the lock. Returns whether the lock was held until now. It never affects another holder. */
   release(): Promise<boolean>
 }
 
-/** The keys of a bucket during one run of a transaction's function. Reads see the run's own writes. */
+/**
+ * The keys of a bucket during one run of a transaction's function. Reads see the run's own writes. The calls work only
+ * until the function ends.
+ */
 export interface Transaction<T> {
   // Returns the key's value. The first overload keeps TypeScript from inferring `V` from the variable that gets the
   // result. The last overload is for `keys.map(tx.get)` and `ReturnType`.
@@ -61,13 +71,17 @@ export interface Transaction<T> {
   getMany(keys: Iterable<string>): Promise<(T | undefined)[]>
   set(key: string, value: T, options?: TransactionSetOptions): void
   delete(key: string): void
-  /** Adds `by` (default 1) without reading the key, so a concurrent change of it does not make the function run again. */
+  /**
+   * Adds `by` (default 1) without reading the key, so a concurrent change of it does not make the function run again.
+   * To learn the sum, call `get`.
+   */
   increment(key: string, by?: number | bigint, options?: TransactionIncrementOptions): void
 }
 
 /**
  * A handle on one bucket. Except for transactions, calls for one key through one client take effect in the order in
- * which they were made.
+ * which they were made. The codec, `merge` and `onError` of a listing, watch or feed run in the async context of the
+ * loop that iterates.
  */
 export interface Bucket<T> {
   readonly name: string
@@ -78,7 +92,7 @@ export interface Bucket<T> {
   get(key: string, options?: GetOptions): Promise<T | undefined>
   /** Returns an entry also for a key without a value, because its context and receipt still matter. */
   getEntry(key: string, options?: GetOptions): Promise<Entry<T>>
-  /** Returns whether the key has a value, without decoding it. */
+  /** Returns whether the key has a value, without decoding it. It costs as much as a `get`. */
   has(key: string, options?: GetOptions): Promise<boolean>
   /** Returns the values in the order of the keys. */
   getMany(keys: Iterable<string>, options?: CallOptions): Promise<(T | undefined)[]>
@@ -103,8 +117,9 @@ export interface Bucket<T> {
   setMany(entries: Iterable<SetEntry<T>> | Readonly<Record<string, T>>, options?: SetOptions): Promise<WriteResult[]>
   /**
    * Reads and merges the key, and writes what `change` returns in place of exactly what was read. Returns the new
-   * value. In an atomic bucket this is a compare-and-set, and `change` runs again if another write came first. Elsewhere
-   * a concurrent change is lost, unless a `siblings` bucket has a `merge`.
+   * value. In an atomic bucket this is a compare-and-set, and `change` runs again if another write came first.
+   * Elsewhere a concurrent change is lost, unless a `siblings` bucket has a `merge`. `change` also runs again after a
+   * refusal for too many siblings.
    */
   update(
     key: string,
@@ -120,13 +135,17 @@ export interface Bucket<T> {
   create(key: string, value: T, options?: ValueOptions): Promise<boolean>
   /** Waits until this caller alone holds the key, in an atomic bucket. The lock renews itself and is not reentrant. */
   lock(key: string, options?: LockOptions): Promise<Lock>
-  /** Deletes the key, and returns whether it had a value. */
+  /**
+   * Deletes the key, and returns whether it had a value. Outside atomic buckets, the result may be false after a retry,
+   * because the first attempt deleted the value.
+   */
   delete(key: string, options?: DeleteOptions): Promise<boolean>
   /** Deletes each key, not atomically. Returns whether each had a value, in the order of the keys. */
   deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<boolean[]>
   /**
-   * Deletes the keys that begin with `prefix`, which cannot be empty, and returns their number. It is not atomic: after a
-   * failure the error's `deleted` says how far it got, and another call deletes the rest.
+   * Deletes the keys that begin with `prefix`, which cannot be empty, and returns their number. It is not atomic: after
+   * a failure the error's `deleted` says how far it got, and another call deletes the rest. It deletes held locks too,
+   * but spares the records of transactions. Even this client may read a deleted value for the bucket's `localCacheMs`.
    */
   deletePrefix(prefix: string, options?: DeletePrefixOptions): Promise<number>
   /** Drops all keys and keeps the settings. It needs the `admin` scope, and every member or `withoutAbsent`. */

@@ -37,7 +37,16 @@ type Bytes = { readonly codec: 'bytes' }
 /**
  * A client of one cluster. `atomic`, `siblings`, `lww`, `cache`, `counters`, `sets` and `maps` each read a bucket's
  * settings, and create the bucket unless it can be used as it is. They reject with `wrong-bucket-mode` if it has
- * another mode.
+ * another mode. Opening needs the scope `read:`. If several processes create a bucket at once, one succeeds and the
+ * others find it configured.
+ *
+ * - If the first write would give a new bucket the wanted mode and settings, the call leaves the creation to that
+ *   write. After a deletion or clear, that holds only for `siblings`.
+ * - An unconfigured bucket with keys counts as `siblings`. `siblings` configures it if `settings` differ from the
+ *   defaults.
+ * - A cache and a plain `lww` bucket count as different modes.
+ * - A handle's writes check the mode, and its reads do not. After the bucket is deleted, the writes fail with
+ *   `wrong-bucket-mode`, except that a `siblings` handle by default starts a new bucket with the default settings.
  */
 export interface Client extends AsyncDisposable {
   /** Opens a bucket with exact conditions and increments, locks and transactions. It creates the bucket if necessary. */
@@ -66,14 +75,23 @@ export interface Client extends AsyncDisposable {
   bucket(name: string, options: BucketOptions<string> & Text): Bucket<string>
   bucket(name: string, options: BucketOptions<Uint8Array> & Bytes): Bucket<Uint8Array>
   bucket<T = unknown>(name: string, options?: BucketOptions<T>): Bucket<T>
-  /** Creates the bucket, or gives an existing one these settings. Settings that are fixed must match. */
+  /**
+   * Creates the bucket, or gives an existing one these settings. Settings that are fixed must match. They may be
+   * spelled as for `quorate bucket`.
+   */
   createBucket(name: string, settings?: BucketChanges, options?: CreateBucketOptions): Promise<BucketSettings>
   bucketSettings(name: string, options?: WaitOptions): Promise<BucketSettings>
   /** Drops the bucket's keys and settings. It needs every member, or `withoutAbsent`. */
   deleteBucket(name: string, options?: DeleteBucketOptions): Promise<void>
   listBuckets(options?: ListBucketsOptions): Promise<BucketInfo[]>
-  /** Sends one request to one node, without contexts, batching or retries. Any status is a result. */
+  /**
+   * Sends one request to one node, without contexts, batching or retries. Any status is a result. `path` must be
+   * percent-encoded.
+   */
   request(method: Method, path: string, options?: RequestOptions): Promise<NodeResponse>
-  /** Refuses new calls, ends its watches and feeds, releases its locks, waits for the calls in progress, and closes the connections. */
+  /**
+   * Refuses new calls, ends its watches and feeds, releases its locks, waits for the calls in progress, and closes the
+   * connections. It waits 3 s for the functions of `getOrCompute`, and then releases their leases.
+   */
   close(): Promise<void>
 }

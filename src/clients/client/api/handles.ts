@@ -119,8 +119,9 @@ export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'wat
   /** Deletes each key on its own. Returns whether each had a value, in the order of the keys. */
   deleteMany(keys: Iterable<string>, options?: WaitOptions): Promise<boolean[]>
   /**
-   * Deletes the keys that begin with `prefix`, which cannot be empty, and returns their number. It is not atomic: after a
-   * failure the error's `deleted` says how far it got, and another call deletes the rest.
+   * Deletes the keys that begin with `prefix`, which cannot be empty, and returns their number. It is not atomic: after
+   * a failure the error's `deleted` says how far it got, and another call deletes the rest. It deletes held locks too,
+   * but spares the records of transactions.
    */
   deletePrefix(prefix: string, options?: AtomicOptions<DeletePrefixOptions>): Promise<number>
   /** Changes only the expiry. Returns whether there was a value. */

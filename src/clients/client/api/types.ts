@@ -10,7 +10,13 @@ export interface ClientOptions {
   /**
    * The access token, sent as `Authorization: Bearer`, without the white space around it. A function is called before
    * the first request, and again after a 401, once for all waiting calls. Those calls continue if the function returns
-   * a different token.
+   * a different token. Otherwise they fail with an `AuthError`.
+   *
+   * They also fail if the function throws or returns no token. The error then has no `status`, and its `cause` is what
+   * the function threw. The next call asks again, and running watches, feeds and locks keep trying. A `lock` call
+   * without a `timeout` of its own gives up once the function has failed for the client's `timeout`. If the function
+   * hangs, it is called again after `timeout` or 10 s, whichever is less. It runs in the async context in which the
+   * client was created.
    */
   readonly token?: string | (() => string | PromiseLike<string>) | undefined
   /** PEM certificates to trust for `https` URLs, instead of Node's own. */
@@ -29,17 +35,55 @@ export interface ClientOptions {
    * Use it for a cache that the application can do without. Locks and watches still wait.
    */
   readonly failFast?: boolean | undefined
-  /** With `false`, the client uses only the given URLs and never asks for members or the ring. */
+  /**
+   * With `false`, the client uses only the given URLs and never asks for members or the ring. It does not check which
+   * cluster answers.
+   */
   readonly discover?: boolean | undefined
-  /** With `false`, every call is a request of its own. */
+  /**
+   * With `false`, every call is a request of its own.
+   *
+   * Otherwise calls that wait for one key may also become one write. The `context` of such a call leaves out the
+   * elements and fields that later calls have added, and works in any client and over HTTP. These calls are never
+   * combined:
+   * - A call with an `idempotencyKey`, a `context`, a condition or an expiry within a second.
+   * - A call near the limit of a number, set or map, and an `increment` that must read first.
+   * - An `update` with your own codec, or whose function waits or may use the `entry` argument. Bound functions and
+   *   those with rest parameters count as using it.
+   */
   readonly batch?: boolean | undefined
-  /** The memory for the contexts that give read-your-writes and monotonic reads. Default: 16 MiB. */
+  /**
+   * The memory for the contexts that give read-your-writes and monotonic reads. Default: 16 MiB. A key takes about 200
+   * bytes, and 0 turns this memory off.
+   */
   readonly contextBytesMax?: number | undefined
-  /** With `false`, there is no process warning about a bucket, such as that of a lossy `update`, or from `connect`. */
+  /**
+   * With `false`, the client emits no process warning with one of these codes: `QUORATE_LOSSY_UPDATE`,
+   * `QUORATE_LOSSY_VALUE`, `QUORATE_EXPIRY_IN_1970`, `QUORATE_INEXACT_CONDITION`, `QUORATE_RESERVED_KEY`,
+   * `QUORATE_SETTINGS_KEPT`, `QUORATE_HINTS_PENDING` and `QUORATE_NO_CLUSTER`. It still emits `QUORATE_LOCK_TTL` and
+   * `QUORATE_TWO_CLUSTERS`. By default, a warning about a bucket comes once, and a client gives at most 1000 of them.
+   */
   readonly warnings?: boolean | undefined
 }
 
-/** A `Dispatcher` of undici 6, 7 or 8, such as an `Agent` or a `ProxyAgent`. */
+/**
+ * A `Dispatcher` of undici 6, 7 or 8, such as an `Agent` or a `ProxyAgent`. A request that calls share runs in the
+ * async context of one of them.
+ *
+ * - **TLS.** Pass `ca` and `servername` in an `Agent`'s `connect`, or a `ProxyAgent`'s `requestTls`. Members are
+ *   reached with the given URL's scheme, and their certificates must name their advertised address or `servername`.
+ * - **Headers.** Metadata can exceed undici's 16 KiB, so set `maxHeaderSize`. For `http` nodes, a `ProxyAgent` of
+ *   undici 8 needs it in the `Pool` that its `factory` returns.
+ * - **Time limits.** The client's limits replace `headersTimeout` and `bodyTimeout`. undici does not work under fake
+ *   timers.
+ * - **HTTP/2** works with undici 8. Leave `allowH2` off in undici 6, where an abort can throw an uncaught exception.
+ * - **`Pool` and `Client`** have one origin, so pass `discover: false`. Allow a connection for each watch.
+ * - **Retries and redirects.** If undici repeats a write, the client cancels that, and counts the attempt as `unknown`.
+ *   undici 6 sends it too early to cancel, so do not use its retries with atomic buckets.
+ * - **Interceptors.** Leave out `responseError` and `dump`, which drop responses, `decompress`, which changes values,
+ *   and `deduplicate`, which can answer a read with an older one.
+ * - **A proxy's own answers.** A write is `not-applied` after a 4xx or a refused tunnel, and `unknown` after a 5xx.
+ */
 export interface Dispatcher {
   dispatch(options: object, handler: object): unknown
 }
@@ -51,13 +95,19 @@ export interface WaitOptions {
 }
 
 export interface CallOptions extends WaitOptions {
+  /** How many replicas must answer a read. Default: the handle's, or else the bucket's. */
   readonly r?: Level | undefined
+  /** How many replicas must store a write. Default: the handle's, or else the bucket's. */
   readonly w?: Level | undefined
+  /** Whether fallbacks count towards a quorum. Default: the handle's, or else the bucket's. */
   readonly sloppy?: boolean | undefined
 }
 
 export interface GetOptions extends CallOptions {
-  /** A context that the result must include, for example one from another process. Null requires no context. */
+  /**
+   * A context that the result must include, for example one from another process. Null requires no context, not even
+   * the one that the client remembers.
+   */
   readonly context?: string | null | undefined
 }
 
@@ -68,9 +118,12 @@ export interface ValueOptions extends CallOptions {
    * default.
    */
   readonly ttl?: Duration | null | undefined
-  /** The expiry as a date or milliseconds since 1970, instead of `ttl`. Null means no expiry. */
+  /**
+   * The expiry as a date or milliseconds since 1970, instead of `ttl`. Null means no expiry. A past time expires at
+   * once.
+   */
   readonly expiresAt?: Date | number | null | undefined
-  /** Metadata to store with the value. Names are case-insensitive and are read back in lower case. */
+  /** Metadata to store with the value, at most 8 KiB. Names are case-insensitive and are read back in lower case. */
   readonly meta?: Readonly<Record<string, string>> | undefined
   /** The value's media type. Default: the codec's. */
   readonly contentType?: string | undefined
@@ -79,7 +132,15 @@ export interface ValueOptions extends CallOptions {
 }
 
 export interface UpdateOptions extends ValueOptions {
-  /** A key that has a value keeps its expiry, or stays without one. `ttl` and `expiresAt` then apply only to a new key. */
+  /**
+   * A key that has a value keeps its expiry, or stays without one. `ttl` and `expiresAt` then apply only to a new key.
+   *
+   * The expiry is kept to the millisecond, whatever the client's clock shows. If the key expires before the write, the
+   * function runs again without a value. A `touch` between the read and the write is undone, even in an atomic bucket.
+   *
+   * Only a batch can carry the time of an expiry, so the write is a batch even with `batch: false`. A value above 8 MiB
+   * has to send a TTL, and its expiry can move by the request's delay and the difference between the clocks.
+   */
   readonly keepTtl?: boolean | undefined
   /** The key keeps its metadata, and `meta` is added to that. */
   readonly keepMeta?: boolean | undefined
@@ -91,14 +152,17 @@ export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | '
   readonly idempotencyKey?: string | undefined
 }
 
+/** The options of `transaction`. `timeout` covers all runs of its function. */
 export interface TransactionOptions extends WaitOptions {
   /**
-   * Calls with the same key within 24 hours count once: after one has written, the others return a copy of its result and do
-   * not run their function. The result must be something that `structuredClone` can copy.
+   * Calls with the same key within 24 hours count once: after one has written, the others return a copy of its result
+   * and do not run their function. The result must be something that `structuredClone` can copy. The key has 1 to 64
+   * printable ASCII characters.
    */
   readonly idempotencyKey?: string | undefined
 }
 
+/** With `keepTtl`, the transaction reads the key. */
 export type TransactionSetOptions = Omit<UpdateOptions, keyof CallOptions | 'keepMeta'>
 
 /** The expiry applies only if the increment creates the key. */
@@ -115,8 +179,8 @@ export interface RemoveOptions extends ChangeOptions {
  */
 export interface ComputeOptions extends ValueOptions {
   /**
-   * How long others wait if this process dies while it computes. The client renews the lease meanwhile. A number is seconds.
-   * Default: 5 s.
+   * How long others wait if this process dies while it computes, from 0.1 to 60 s. The client renews the lease
+   * meanwhile. A number is seconds. Default: 5 s.
    */
   readonly lease?: Duration | undefined
   /** Receives the errors that no caller sees: those of a background refresh, and of storing a computed value. */
@@ -126,7 +190,8 @@ export interface ComputeOptions extends ValueOptions {
 export interface SetOptions extends ValueOptions {
   /**
    * Replace only what this context covers, and keep anything else as siblings. Null is a blind write, which replaces
-   * nothing in a `siblings` bucket. Without this option, the write replaces whatever is stored.
+   * nothing in a `siblings` bucket. Without this option, the write replaces whatever is stored. With it, the write's
+   * context replaces the one that the client remembers.
    */
   readonly context?: string | null | undefined
   /** Makes all writes with this key within 24 hours count as one. It costs a read and some space on the replicas. */
@@ -148,6 +213,7 @@ export interface DeleteOptions extends CallOptions {
    * this option, the call deletes whatever is stored.
    */
   readonly context?: string | null | undefined
+  /** Delete only if the key matches, as for `set`. */
   readonly ifMatch?: string | null | undefined
 }
 
@@ -155,6 +221,9 @@ export interface LockOptions extends CallOptions {
   /**
    * How long the lock outlasts a holder that dies, such as `'30s'`. A number is seconds, not milliseconds. Default: the
    * handle's `ttl`, or else 30 s.
+   *
+   * The client renews the lock after a third of this time. To allow for the nodes' clocks, it gives the lock up early,
+   * by 1 % of the TTL plus 500 ms. For a TTL below 2 s, a quarter of the TTL replaces the 500 ms.
    */
   readonly ttl?: Duration | undefined
   /** How long to wait for the lock. A number is milliseconds, and 0 tries once. Default: as long as the cluster answers. */
@@ -165,7 +234,10 @@ export interface ListOptions extends CallOptions {
   readonly prefix?: string | undefined
   /** The most keys to return in all. Default: no limit. */
   readonly limit?: number | undefined
-  /** Keys per request, at most 1000, besides room for the records of transactions. `timeout` applies to each request. */
+  /**
+   * Keys per request, at most 1000, besides room for the records of transactions. `timeout` applies to each request.
+   * Default: 1000.
+   */
   readonly pageSize?: number | undefined
   /** Lists in the byte order of the keys' UTF-8. The bucket must be `ordered`. */
   readonly order?: 'asc' | 'desc' | undefined
@@ -200,7 +272,10 @@ export interface PageOptions extends ListOptions {
 export interface FollowOptions {
   /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal | undefined
-  /** How long an idle request waits at a node: at most 60 s, by default 20 s. A number is seconds. */
+  /**
+   * How long an idle request waits at a node: at most 60 s, by default 20 s. A number is seconds. A frozen node delays
+   * a change by up to this time plus half of `timeout`.
+   */
   readonly wait?: Duration | undefined
   /** How much longer than `wait` a request may take, retries included, before `onError` is called. */
   readonly timeout?: Duration | undefined
@@ -223,14 +298,35 @@ export interface ChangesOptions extends FollowOptions {
   readonly pageSize?: number | undefined
 }
 
+/**
+ * Converts between a bucket's values and stored bytes.
+ *
+ * `increment` stores digits, and a read fails if the codec decodes them to something else. The codec may return the
+ * number, an object, or a value that encodes to the same digits, and any value if its `contentType` is `text/plain`.
+ * Reading a counter as another number fails too. Counters, sets and maps are stored as JSON. `json` and `msgpack`
+ * decode both digits and JSON, and other codecs get the text.
+ *
+ * Binary values can look like digits. So an atomic `increment` first reads the key if the codec is `msgpack`, or your
+ * own without a JSON or text type. That read cannot see a concurrent `set`.
+ */
 export interface Codec<T> {
   /** The media type of encoded values. Default: `application/octet-stream`. */
   readonly contentType?: string | undefined
   /** Converts a value to bytes. A string is stored as UTF-8. */
   encode(value: T): Uint8Array | string
+  /** Converts stored bytes to a value. `stored` has the other fields of the sibling. */
   decode(bytes: Uint8Array, stored: Omit<Sibling<unknown>, 'value'>): T
 }
 
+/**
+ * A built-in codec. All but `bytes` throw a `DecodeError` for a value that is compressed or that they could misread.
+ *
+ * - `json` (`application/json`) stores what `JSON.stringify` keeps, and refuses `undefined`, `Map`, `Set` and `BigInt`.
+ * - `text` (`text/plain; charset=utf-8`) stores strings.
+ * - `bytes` (`application/octet-stream`) stores a `Uint8Array`, and reads any value as a `Buffer`.
+ * - `msgpack` (`application/msgpack`) also keeps bytes, `Date`, `NaN` and `Infinity`. It reads a `Map` back as an
+ *   object, a `Set` as an array, and a property `__proto__` as `__proto_`. It refuses invalid Unicode.
+ */
 export type CodecName = 'json' | 'text' | 'bytes' | 'msgpack'
 
 /** Resolves concurrent values. It gets two or more distinct values, oldest first. */
@@ -242,7 +338,10 @@ export interface BucketOptions<T> extends Omit<CallOptions, 'signal'> {
   readonly codec?: CodecName | Codec<T> | undefined
   /** Resolves siblings to one value. Default: the newest value wins. */
   readonly merge?: Merge<T> | undefined
-  /** Writes fail with `wrong-bucket-mode`, and change nothing, unless the bucket has this mode. */
+  /**
+   * Writes fail with `wrong-bucket-mode`, and change nothing, unless the bucket has this mode. Default: the mode that
+   * the client last saw.
+   */
   readonly expectConflict?: BucketSettings['conflict'] | undefined
   readonly ttl?: Duration | null | undefined
 }
@@ -282,7 +381,10 @@ export interface Entry<T> {
   readonly value: T | undefined
   /** The distinct stored values, oldest first. Empty if the key has none. */
   readonly siblings: readonly Sibling<T>[]
-  /** The context that covers exactly these siblings; pass it to `set` or `delete` to replace them. */
+  /**
+   * The context that covers exactly these siblings; pass it to `set` or `delete` to replace them. Null if nothing is
+   * known of the key.
+   */
   readonly context: string | null
   /** The entity tag, without quotes. */
   readonly etag: string | null
@@ -320,6 +422,7 @@ export interface ChangePage<T> {
   readonly more: boolean
 }
 
+/** The result of a `set`. `context`, `version` and `etag` are null if a later `set` replaced it before it was sent. */
 export interface WriteResult {
   /** The context that covers this write and what it replaced. */
   readonly context: string | null
@@ -381,7 +484,10 @@ export interface BucketChanges extends Partial<
 }
 
 export interface CreateBucketOptions extends WaitOptions {
-  /** Leaves the settings of an existing bucket as they are. Those that are fixed must still match. */
+  /**
+   * Leaves the settings of an existing bucket as they are. Those that are fixed must still match. The mode must then be
+   * given as `conflict`, and not by its alias `mode`.
+   */
   readonly keepExisting?: boolean | undefined
 }
 
