@@ -19,7 +19,9 @@ import type { Call } from '../routing/call.ts'
 import { isRecord, type Operation, type Success } from '../operations.ts'
 import type { Session } from '../session/session.ts'
 
+/** The most calls that share one combined write. */
 export const COMBINED_WRITES_MAX = 256
+/** The most bytes of changes to a set or map in one combined write. */
 export const COMBINED_UPDATE_BYTES_MAX: number = 32 << 10
 /**
  * The shortest TTL of a write that may be combined. A value that expires sooner may be gone before the next call, which

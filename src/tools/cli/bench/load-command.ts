@@ -40,7 +40,12 @@ the bottleneck. --url may name several nodes, separated by commas.
 With --quorums, the nine pairs of R and W from one, quorum and all share the
 duration. Each client writes a key through one member and then reads it through
 another, without fallbacks. The read is stale if it lacks that write. That can
-happen wherever R + W <= N, but rarely does while all links are fast.`
+happen wherever R + W <= N, but rarely does while all links are fast, or
+when the read comes later. Requests that need a replica that is down count as
+failed. Use --concurrency 1 for latencies without queueing. If the members' own
+addresses are out of reach, list two or more nodes in --url. With --json, each
+item of "quorums" has r, w, reads, stale, canBeStale, writes, failed,
+readLatencyMs and writeLatencyMs.`
 
 export function addLoadFlags(command: Command): Command {
   const quorums = new Option('--quorums', 'compare the latency and the stale reads of each R and W')

@@ -53,11 +53,17 @@ const READY_WITHIN_MS_MAX = 3_600_000
 /** About what one node's process needs under load, without any data. */
 const NODE_OVERHEAD_BYTES = 150 * 2 ** 20
 
+const HELP_AFTER = `
+The folder has each node's data, its NAME.log and its NAME.pid. A node opens no
+Sentinel port if that port is taken, or if --processes is above 1.
+
+Example: quorate dev --nodes 3 -- --log-level debug`
+
 export function register(command: Command, io: CommandIo): void {
   hideValuesInUsageErrors(command)
     .option(
       '--nodes <count>',
-      `how many nodes (default: ${NODES_DEFAULT}, or all members if the folder has more)`,
+      `how many nodes, up to ${NODES_MAX} (default: ${NODES_DEFAULT}, or all members if the folder has more)`,
       integer(1, NODES_MAX),
     )
     .option(
@@ -76,6 +82,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--tls-cert <path>', 'serve HTTPS with this certificate chain')
     .option('--tls-key <path>', 'the private key of the certificate')
     .argument('[options...]', 'after "--": more options of "quorate start", for every node')
+    .addHelpText('after', HELP_AFTER)
     .action(async (startOptions: readonly string[], flags: DevFlags) => {
       if (startOptions[0]?.startsWith('-') === false)
         throw new UsageError('dev takes only options, as in "quorate dev --nodes 3" or "npm start -- --nodes 3"')

@@ -28,6 +28,20 @@ interface Job extends LockFlags {
 const TTL_SECONDS_MAX = 7 * 86_400
 const KILL_AFTER_SECONDS = { usual: 5, max: 3600 }
 
+const HELP_AFTER = `
+The command runs without a shell and keeps stdin, stdout and stderr. The lock
+is renewed until the command ends. If the lock is lost, the command gets
+SIGTERM, and SIGKILL after --kill-after.
+
+The exit status is the command's, or 128 plus its signal. It is 1 after the
+timeout (lock-held), after a lost lock, or in a bucket that is not atomic. It is
+126 if the command cannot be run, and 127 if it is not found.
+
+SIGHUP, SIGINT, SIGQUIT, SIGTERM and SIGUSR2 go to the command's process group.
+If stdin is a terminal, which delivers Ctrl-C itself, they go only to the first
+process. If "quorate lock" itself gets SIGKILL, the command keeps running and
+the lock expires.`
+
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .usage('[options] <bucket> <key> -- <command...>')
@@ -54,6 +68,7 @@ export function register(command: Command, io: CommandIo): void {
       `the time from SIGTERM to SIGKILL once the lock is lost (default: ${KILL_AFTER_SECONDS.usual}s)`,
       secondsUpTo(KILL_AFTER_SECONDS.max),
     )
+    .addHelpText('after', HELP_AFTER)
     .action((bucket: string, key: string, words: string[], flags: LockFlags) =>
       runLocked({ ...flags, bucket, key, words }, nodeFlags(command), io),
     )
