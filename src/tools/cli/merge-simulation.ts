@@ -36,7 +36,7 @@ If the values are not lists, it may also export:
   change(value, edit, random) returns the value after a client's edit (default: appends edit.id)
   lost(edits, value)          ids of the edits that the value does not show (default: those whose id is nowhere in it)
 
-An edit is { id, client, number }, and random() returns a number from 0 to below 1. docs/guides/testing-merges.md has an example.`
+An edit is { id, client, number }, and random() returns a number from 0 to below 1. docs/guides/testing.md has an example.`
 
 type Exports = Readonly<Record<string, unknown>>
 

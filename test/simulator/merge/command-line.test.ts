@@ -1,6 +1,7 @@
 // Tests `--merge FILE` from the command line, with the shipped examples and with faulty modules.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { stripTypeScriptTypes } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -57,8 +58,11 @@ describe('examples', { timeout: 180_000 }, () => {
 })
 
 describe('the guide', { timeout: 180_000 }, () => {
-  const guide = readFileSync(join(import.meta.dirname, '../../../docs/guides/testing-merges.md'), 'utf8')
-  const [union = '', cart = '', lost = ''] = [...guide.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code)
+  const page = (name: string): string => readFileSync(join(import.meta.dirname, '../../../docs/guides', name), 'utf8')
+  const guide = page('testing.md')
+  const [union = '', edits = '', lost = ''] = [...guide.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code)
+  const functions = /^function merge\(.*?(?=^const phoneDb)/ms.exec(page('client.md'))?.[0] ?? ''
+  const cart = stripTypeScriptTypes(functions) + edits
 
   test('has a union that passes', async () => {
     expect((await simulateText(union)).status).toBe(0)
