@@ -26,10 +26,21 @@ export type Urls = string | URL | readonly (string | URL)[]
 export interface ConnectionOptions extends ClientOptions {
   /** A client that the caller owns and closes. */
   readonly client?: Client | undefined
-  /** One or more nodes, for a client that the adapter owns. */
+  /** One or more nodes, for a client that the adapter owns. It connects on first use. */
   readonly url?: Urls | undefined
+  /** Default: `sessions`, `keyv` or `unstorage`. */
   readonly bucket?: string | undefined
-  /** Settings for the bucket if it has to be created. An existing bucket keeps its own. */
+  /**
+   * Settings for the bucket if it has to be created. An existing bucket keeps its own. The default mode is `siblings`
+   * for sessions, and `lww` for the other adapters, which also work in an atomic bucket.
+   *
+   * Creating the bucket needs the scope `admin`. If the token lacks that, an adapter with `settings` fails, and one
+   * without uses the cluster's defaults. The latter also does so if the bucket already holds keys and has other fixed
+   * settings.
+   *
+   * After a deletion, the adapter creates the bucket again with `settings` or those that it last saw, unless the bucket
+   * was never configured.
+   */
   readonly settings?: BucketChanges | undefined
 }
 

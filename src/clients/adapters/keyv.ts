@@ -23,6 +23,15 @@ export interface KeyvQuorateEntry {
   readonly ttl?: number | undefined
 }
 
+/**
+ * A store for Keyv 5 and 6. The calls that reach it take effect in order, even if you do not await them. Keyv itself
+ * passes a `get` on before an earlier `set` whose value it is still serializing. `clear()` and `iterator()` scan one
+ * namespace, and are not snapshots.
+ *
+ * Keys are stored as `<namespace>/<key>`. Keyv 5 also puts `<namespace>:` before the key, unless it has `useKeyPrefix:
+ * false`. A key that Quorate does not allow is stored under its hash. A TTL above 100 years is shortened, and without
+ * one the bucket's default applies.
+ */
 export class KeyvQuorate extends EventEmitter {
   /** Keyv 5 offers `iterator()` only for the dialects on a fixed list, and uses the dialect for nothing else. */
   readonly opts: Record<string, unknown> = { dialect: 'etcd', url: '' }

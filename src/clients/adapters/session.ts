@@ -47,7 +47,12 @@ const TTL_SECONDS_DEFAULT = 86_400
  */
 const pending = new PendingWrites()
 
-/** Each method that takes a callback returns a promise if it gets none. */
+/**
+ * Each method that takes a callback returns a promise if it gets none. `all`, `length` and `clear` scan the bucket. A
+ * new session, a logout, and a save that meets a parallel one each cost another read.
+ *
+ * A session's removed field can come back from a delayed save after 128 more fields were removed.
+ */
 export class QuorateStore extends EventEmitter {
   readonly #sessions: SessionBucket
   /** Origins are promises, so that the saves of one session object run in order. Null means that it must be read. */

@@ -19,6 +19,7 @@ export interface ItemOptions {
   readonly ttl?: number | undefined
 }
 
+/** The calls that reach one driver take effect in order, even if you do not await them. */
 export interface QuorateDriver {
   readonly name: string
   readonly options: QuorateDriverOptions
@@ -29,6 +30,7 @@ export interface QuorateDriver {
   getItemRaw(key: string): Promise<unknown>
   getItems(items: readonly { readonly key: string }[]): Promise<{ key: string; value: string | null }[]>
   setItem(key: string, value: string, options?: ItemOptions): Promise<void>
+  /** Stores bytes as they are. */
   setItemRaw(key: string, value: unknown, options?: ItemOptions): Promise<void>
   setItems(
     items: readonly { readonly key: string; readonly value: string; readonly options?: ItemOptions }[],

@@ -54,7 +54,11 @@ export interface LwwBucket<T>
 export interface CacheBucket<T>
   extends AnyBucket<T>, Pick<Bucket<T>, 'set' | 'setMany' | 'update' | 'touch' | 'getOrCompute'> {}
 
-/** Counts every increment. A sum beyond 2^53 is read as a bigint instead of being rounded. */
+/**
+ * Counts every increment. A sum beyond 2^53 is read as a bigint instead of being rounded. An increment gets 503 if the
+ * only reachable primaries are being rebuilt. Until a node has noticed a silent network partition, writes to counters,
+ * sets and maps may fail as `unknown`.
+ */
 export interface CounterBucket
   extends Omit<AnyBucket<number>, 'delete'>, Pick<Bucket<number>, 'increment' | 'changes'> {
   /** Removes the increments that a read finds. Returns whether there was a value. */

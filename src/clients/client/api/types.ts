@@ -146,7 +146,15 @@ export interface UpdateOptions extends ValueOptions {
   readonly keepMeta?: boolean | undefined
 }
 
-/** The options of an increment, and of a change to a set or map. An increment's expiry applies only if it creates the key. */
+/**
+ * The options of an increment, and of a change to a set or map. An increment's expiry applies only if it creates the
+ * key.
+ *
+ * Two concurrent writes can give a counter, set or map two expiry times. If a third write comes before either time, the
+ * key takes the expiry of the newer of the two. Otherwise it lasts until the later time, and at the earlier one loses
+ * what only the expired write added. What that write removed stays removed. If the longer-lived write arrives after
+ * that time, it may also lose the additions that the two shared.
+ */
 export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | 'expiresAt'> {
   /** Calls with the same key count once. Default: a random one, which covers the call's own retries. */
   readonly idempotencyKey?: string | undefined
