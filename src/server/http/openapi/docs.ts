@@ -119,7 +119,13 @@ const ALL = {
   ),
   'Quorate-Negative': word(TRUE, '`?1` on a lease read: a lease holder has reported that the value does not exist.'),
   'Quorate-Expires': text('When the version expires, in RFC 3339 format.'),
-  'Quorate-Explain': text('With ?explain=1: each replica’s response, as an RFC 9651 list of at most 4 KiB.'),
+  'Quorate-Explain': text(
+    'With ?explain=1: each replica’s response, as an RFC 9651 list of at most 4 KiB. A 503 `quorum-not-met` gives the same states. ' +
+      '`unreachable` and `not-asked` mean that nothing was sent, because the replica had no link, or too few others had one. ' +
+      'An `in-flight` replica has not answered yet. `failed` is a timeout or an error, and `refused:<reason>` a refusal. ' +
+      'A primary replica that answered a read is `complete`, or `filling` if its answer does not count. A fallback that answered from its hints has `stood-in`. ' +
+      'A write is `acknowledged` by a primary replica, and `hinted` by a fallback.',
+  ),
   'Quorate-Meta-*': text('The metadata headers that were stored with the value.'),
   ETag: text('Identifies the live versions of a key, or the settings of a bucket.'),
   'Last-Modified': text('HTTP date of the latest version.'),

@@ -4,6 +4,8 @@
 
 import type { FastifyInstance, RouteOptions } from 'fastify'
 import { addBodyExamples } from './body-examples.ts'
+import { introduction } from './introduction.ts'
+import { addRareCases } from './rare-cases.ts'
 import { withParameterTypes } from '../parameters.ts'
 import { ProblemJson } from './schemas.ts'
 import { validatingFastify } from '../requests/validation.ts'
@@ -35,8 +37,7 @@ async function describe(routes: readonly RouteOptions[], version: string): Promi
       info: {
         title: 'Quorate',
         version,
-        description:
-          'A leaderless, Dynamo-style quorum key-value store. Errors are RFC 9457 problem details. Responses under /v1 carry `Cache-Control: no-store`, and name in `Ignored-Parameters` the first eight query parameters that their route does not take.',
+        description: introduction(),
         license: { name: 'MIT', identifier: 'MIT' },
       },
       servers: [{ url: '/', description: 'The node that serves this document. Every node serves the whole API.' }],
@@ -47,6 +48,7 @@ async function describe(routes: readonly RouteOptions[], version: string): Promi
     transformObject: (document) => {
       if ('swaggerObject' in document) return document.swaggerObject
       addBodyExamples(document.openapiObject.paths ?? {})
+      addRareCases(document.openapiObject.paths ?? {})
       putPathParametersFirst(document.openapiObject.paths ?? {})
       return document.openapiObject
     },

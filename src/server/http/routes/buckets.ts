@@ -165,6 +165,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     permission: 'read',
     summary: 'Waits briefly for the delivery of a bucket’s hints',
     operationId: 'getBucketHints',
+    description: 'It waits for at most 2 s.',
     params: BucketPath,
     answer: jsonDoc(
       'Whether a reachable member may still hold writes of the bucket as hints, which listings and feeds can miss.',

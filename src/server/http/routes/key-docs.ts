@@ -166,7 +166,7 @@ export const WATCH_SCHEMA: FastifySchema = {
   summary: 'Waits for a key to change',
   operationId: 'watchKey',
   description:
-    'Answers like a GET as soon as the key’s state differs from `after`. With `Accept: text/event-stream` it streams the states instead. States that follow each other quickly may be skipped, but never the last.',
+    'Answers like a GET as soon as the key’s state differs from `after`. With `Accept: text/event-stream` it streams the states instead. States that follow each other quickly may be skipped, but never the last. A watch reads at the bucket’s R. A touch keeps the ETag, so it does not count as a change.',
   querystring: WatchQuery,
   headers: Type.Object({
     ...schemasOf('watch', 'header'),
@@ -264,7 +264,7 @@ export const TOUCH_SCHEMA: FastifySchema = {
   summary: 'Changes the expiry of a key',
   operationId: 'touchKey',
   description:
-    'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets. A key without a live value is 404, except with If-Match in an `atomic` bucket, where it is 412.',
+    'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets. A key without a live value is 404, except with If-Match in an `atomic` bucket, where it is 412. A lock’s holder thus gets the same answer whether its lock has expired or was taken by another.',
   response: writeResponses(
     { 204: empty('The expiry was changed.', 'Quorate-Context', 'Quorate-Clock', 'Quorate-Expires', 'ETag') },
     'not-found',

@@ -1,0 +1,211 @@
+// The answers that few callers meet, by operation. The manual leaves them out, and `/docs` shows them folded below the
+// operation's description. They are kept apart from the routes because several operations share some of them.
+
+import assert from 'node:assert'
+import { bulleted, folded } from './markdown.ts'
+
+/** Lists of Markdown paragraphs, by their title. */
+type Sections = Readonly<Record<string, readonly string[]>>
+
+const READS = [
+  'A node never compresses or decompresses a value, whatever the reader accepts.',
+  'A `Range` saves no work in the cluster, because the coordinator still reads the whole value. In `If-Range`, prefer the ETag, because two writes within a second have the same date.',
+  'Prefer entity tags to dates in conditions. In a `siblings` bucket a past date must be the value’s own `Last-Modified`, and a counter, set or map counts as changed since any past date.',
+]
+
+const WRITES = [
+  'Limits apply to the bytes as sent. Only the PUT of a value may have a `Content-Encoding`, with up to four known codings. Anything else gets 415.',
+  'A write ignores `If-Modified-Since`, and refuses `If-Unmodified-Since` unless it also has `If-Match`. With both `If-Match` and `If-None-Match`, it always fails.',
+]
+
+const RETRIES = [
+  'An idempotency key that is reused with another value, content type, metadata or amount gets 422 `idempotency-mismatch`.',
+  'An atomic retry gets its result even if its expiry has passed. A first attempt can get `retry-too-old` too, if nodes have delayed it for over a second, resent it or were paused.',
+  'If the attempts of an increment reach two sides of a network partition, only one counts when the sides meet, unless either has forgotten its own. An add to a set or map that is retried on the other side counts as a concurrent add.',
+  'A key stores the results that it remembers, and every write rewrites them. In an atomic bucket each takes 26 bytes, up to 104 KiB in all. In a counter each takes 18 bytes, up to 41 KiB, and in a set or map 20 bytes. A DELETE can double a counter’s size.',
+  'The Node client’s results are larger: 52 bytes and up to 208 KiB in an atomic bucket, and 32 bytes and up to 75 KiB in a counter. But it numbers its idempotency keys, and says which results it has received. A key forgets those, and answers a late copy with `retry-too-old`. For each recent client, an atomic key therefore keeps one result besides those in flight, and a counter about ten.',
+  'A counter forgets none in that way if it has an expiry, or while a member is away or the ring is changing, because every member must confirm that no second attempt exists.',
+  'A deleted or expired atomic key is purged once it remembers no result and all its primary replicas are up. That costs as much as one or two writes.',
+]
+
+const FIRST_WRITES = [
+  'These rules apply if the node’s `--new-buckets` is not `siblings`. That setting does not apply to `PUT /v1/buckets/{bucket}`, to the Redis port, to a bucket whose mode is reserved for it, to the bucket `quorate-mirror`, or to the console’s `playground` under `--dev`.',
+  'A first write needs a quorum for every key, as any creation does, and otherwise gets 503 `members-unreachable`. Later writes cost nothing extra.',
+  'A write that the new mode refuses, such as an increment under `lww`, creates nothing. Reads create nothing either, so a transaction that only reads gets 409 until the bucket exists.',
+  'A write that expects the new mode with `Quorate-Expect-Conflict` creates the bucket, unless the bucket was deleted.',
+  'An unconfigured bucket that already has keys becomes configured as `siblings`.',
+  'Once the cluster has 10,000 configured buckets, every value of the setting acts like `refuse`.',
+]
+
+const LISTED_VALUES = [
+  'A page ends early at its size limit, at its timeout, or before a key that cannot be read.',
+  'If the first key’s siblings exceed 16 MiB, those beyond the limit have only their `href`.',
+  'If the first key cannot be read, the response is that read’s problem, with `key`, `cursor` (to retry) and `cursorAfterKey` (to skip it).',
+]
+
+const LISTED_LINES = [
+  '`?lines=true` is the cheap way to copy a bucket, and works with `prefix` and `snapshot`. The first line describes the page, and the others are keys as an export has them, without contexts.',
+  'The first line has `cursor`, `more`, `resyncing` and `mayLackKeys`, as any page does. `lines` is the number of lines that follow, and `values` the number of values in them. `partition` is the partition in which the next page begins, and `partitions` is their number.',
+  'Its field `unread` is a list of `{"key", "after"}`. These are the keys that you must read yourself, such as those on which the replicas disagree, or with more than 128 KiB. `after` is the number of lines that precede the key.',
+  'A page takes no further key once its lines have 2²⁰ characters. Without `limit`, it has up to 3,500 keys.',
+  'To read parts of a bucket side by side, start each at `fromPartition`, and send `toPartition` with all its pages. A part is complete when `partition` has reached `toPartition`. A range without partitions gets `bad-cursor`.',
+  'With `Priority: u=7`, pages are shorter and take turns while any node serves other requests. Each waits for about 3 s at most.',
+]
+
+const SALVAGE = [
+  '`?salvage=true` works in any mode, and also with `values`. It ignores `r`, leaves out hints and repairs nothing.',
+  'In a cache, the listing has every key for which a reachable primary replica could return a value, even a stale one.',
+  'A GET of one key has no such option. Outside atomic buckets, you can read the key with `r=1` instead.',
+]
+
+const SNAPSHOT_READS = [
+  'A listing with `?snapshot=ID` takes `prefix`, `limit` and `cursor`, but no `order`, `start`, `end` or `salvage`. No other route reads a snapshot. Expiry is judged at its `takenAt`.',
+  '**Send `snapshot` with every page**, because a cursor without it continues in the live bucket.',
+  'Every read needs all members that hold the snapshot. If one does not answer, the response is 503 `members-unreachable` with the `members`.',
+  '410 `snapshot-expired` means that the snapshot was deleted, was not read for a minute, or was evicted for a new one. A snapshot also ends if it exceeds its budget or a member’s free memory, if a member that holds it restarts, if the members change, or if one of its buckets is cleared or deleted. `detail` says which.',
+]
+
+const SNAPSHOTS = [
+  'A snapshot needs a majority of complete primary replicas of every key. Those members withhold their replies for its buckets for about two round trips, and for at most 250 ms if something fails.',
+  'If none can be taken, the response is 503 `no-snapshot`, with the `members` that prevent it. Its `obstacle` is `members-unreachable`, `too-slow`, `rebuilding`, `membership-change`, `bucket-change`, `too-many`, `too-frequent` or `upgrade-required`.',
+  'Requests are queued, and a member holds only a limited number of snapshots.',
+  'Each member that holds a snapshot keeps the earlier state of every key that changes, which takes the size of its value and about 500 bytes more. That memory has one limit for all snapshots together.',
+]
+
+const PREFIX_DELETIONS = [
+  'Each partition needs max(`r`, `w`, N − `w` + 1) primary replicas, which is all of them with `w=1`. With fewer replicas, the page gets 503.',
+  'A page first waits for the bucket’s hints, of any prefix, for a third of its timeout and at most 2 s. It does not wait for those whose target is unreachable, and cannot see those on an unreachable member. If some remain, or a reachable member does not answer, the last page has `"hintsPending": true`, also in a dry run. After the first page, hints for unreachable members do not count, because the delete itself leaves them.',
+  'In a cache, negative entries are deleted too, but not counted. A lease is lost if a replica holds a value of its key, even an expired one. The holder of any other lease may still store its result.',
+  'While the bucket may have lost keys, the request gets `value-lost`, because they could return after the delete.',
+]
+
+const BATCHES = [
+  '`null` counts as absent, except that a `ttl` of `null` means no expiry, and a `json` of `null` is the value of a put that has no other. An unknown field gets 422, and one that does not apply has no effect.',
+  '`json` loses its white space. In a JSON batch its numbers keep their digits, as do those of an update whose body is given as `text`.',
+  'If `expiresAt` has passed or is over 100 years ahead, the operation gets `bad-request` with `"invalid": "expiry"`.',
+  'As in headers, `contentType` and `meta` are trimmed, and the names of `meta` are stored in lower case. A condition has at most 1024 characters.',
+  'The header `Quorate-Context: latest` applies only to the writes, and `Quorate-Meta-*` is merged with `meta`. `Content-Type` and `Content-Encoding` describe the batch itself.',
+  'Consecutive equal reads of a key share one read. If another caller holds a lease, a lease read gets `retryAfter`.',
+  'With `combines`, an atomic increment fails beyond ±2^62, and a map takes no fields with less than 32 KiB of room. That keeps each of the combined writes within the limits.',
+]
+
+const MESSAGEPACK = [
+  'The media type is `application/msgpack`, `application/x-msgpack` or `application/vnd.msgpack`. Errors of a whole batch are always JSON.',
+  'Maps must have string keys. The only extension types are timestamps, as for `expiresAt`, and msgpackr’s `undefined`. With msgpackr, use `new Packr({ useRecords: false })`.',
+]
+
+const BATCH_RETRIES = [
+  'These rules keep the order if a batch with an `Idempotency-Key` writes one key several times.',
+  'After a write gets 429 or 5xx, or finds its set or map full, the key’s later writes get the same error without starting.',
+  'Outside atomic buckets, a key does not remember deletes, touches or failed conditions. So a retry looks for the last write that the key remembers, with up to one quorum read for each, and skips forgotten operations before it. They report success without a value or context, or 412 if they have a condition.',
+  'A delete or touch after that write runs again, also if two attempts overlap.',
+]
+
+const STREAMS = [
+  'With `Accept: text/event-stream`, the response has unnamed server-sent events in UTF-8, whose `data` is a change in JSON. A stream ignores `wait` and `resolve`. To resume through any node, send the last `id` as `Last-Event-ID`, as `EventSource` does. An idle stream sends its id without data.',
+  'A failure before the first read has its own status. A later one ends the stream with `event: error` and a problem.',
+  '`EventSource` never reconnects after a status other than 200. So a request with `Last-Event-ID` gets a 429 or 503 as a stream with status 200, a `retry:` of one to two seconds, and `event: error`. Other failures, such as 410, keep their status.',
+  'A comment every 15 s keeps proxies from closing an idle stream. A reader that takes nothing for 15 s is dropped.',
+  'Streams and long polls end with 401 or 403 when the token loses `read:`, and with 503 when the node begins to shut down. They also end when the client closes its sending side.',
+]
+
+const FEED_IDS = [
+  'A feed’s cursor can be too long for a header, so the cluster stores it, and the last event of each page has an id of at most 1,900 characters instead. The id works as `cursor` through any node, also with members down or full.',
+  'Resuming from an id never skips a change, but it may repeat some, usually those of the last 3 s. On a busy node, that period grows to 1/16 of `changesSeconds` or to 6 s, whichever is longer.',
+  'Stored cursors are kept for `changesSeconds`, within a budget. After that the answer is 410, or 503 while a member that may hold the cursor is unreachable.',
+]
+
+const FEED_PAGES = [
+  'A page ends at 1000 changes or about 4 MiB. If there are more shards than partitions, some are empty.',
+  'A cursor takes about 10 kB with three nodes, and grows with the partitions and the nodes’ restarts, to several times that. Its limit is 1 MiB, whatever `--value-bytes-max` is. If it is too long for a URL, send it in the body of a POST, or use shards.',
+  'A cursor of another cluster or `--feed-epoch` gets 410 `cursor-expired` too.',
+  '500 `value-lost` means that the value of `key` is lost, which holds up its partition. With `?skipLost=true`, a page names such keys in `lost` and goes on.',
+  'After 503 `quorum-not-met`, retry with the same cursor. With a `w` of 1 or `all`, a strict read needs every replica.',
+]
+
+const FEED_COSTS = [
+  'A page costs one small request to each member of the read quorums, and a strict read of each changed key. Consumers that ask one node with the same parameters and cursor share it.',
+  'A write outside the bucket or prefix wakes no consumer. One in another shard causes an empty page, at most 20 times a second.',
+  'A waiting consumer gets an empty page every 10 s, or four per `changesSeconds` if that is more. A lost notification delays a change until then.',
+  'Replicas remember at least 8 MiB of changed keys, about 50 for each partition. They scan their records for a consumer that is new or further behind.',
+  'A node keeps 16 MiB of decoded cursors, or 1/32 of its memory budget if that is less.',
+]
+
+const ALL_BUCKETS = [
+  '`?all=true` lists the buckets in name order. Tombstones and hints count as keys, so a bucket stays listed for a while after its last key is deleted.',
+  'The request gets 503 if it could miss a bucket, which is when a write quorum of some partition is down or bootstrapping. `?salvage=true` implies `all`, and lists what the reachable members know instead.',
+]
+
+const UNCONFIGURED = [
+  'For `Quorate-Expect-Conflict`, an unconfigured bucket has the mode that this route shows, and the error has that mode in `conflict`. A node that is cut off answers such a request with 503 `not-ready`, because the others may have created the bucket.',
+]
+
+const SETTINGS = [
+  'The first PUT creates the bucket, even if it keeps the default mode. So of two such requests with `If-None-Match: *`, at most one succeeds. Of two changes with the same `If-Match`, only one takes effect, provided that their two nodes reach each other.',
+  'Tombstones and hints count as keys for the fixed settings.',
+  'The settings of a configured bucket can be changed through any node, even one that is cut off. If both sides of a network partition change a bucket, each setting is merged on its own, and the later change of a setting wins.',
+  'While a bucket is being created in a mode other than the default, a write to it gets 503 `not-applied`.',
+  'The first bucket with a new `n` takes longer in a cluster that has been through many membership changes, because the node that you ask works through all of them to place the replicas.',
+]
+
+const DROPS = [
+  'The header `Quorate-Generation` of the bucket rises after a clear or deletion. If both run at the same time, the bucket ends up deleted.',
+  'After 503 `members-unreachable` with the outcome `unknown`, the keys may have been dropped. The `members` that it names learn the result when they return.',
+  'A write in flight is dropped with the other keys, or fails with 503. After a deletion, a later write starts a new bucket, unless it expects another mode.',
+  'Idempotency keys are dropped too, so a retry is applied again.',
+  'A repeated request also drops what was written in between.',
+]
+
+const ABSENT_MEMBERS = [
+  'A creation, and a clear or deletion with `withoutAbsent`, needs a quorum for every key. In each partition, a majority of the replicas must answer, and fewer than `w` may be absent. A member that is rebuilding counts as absent.',
+  'A creation uses the default `n` and `w`. To clear or delete a bucket that has `n` below 3 or `w=one`, you need every member that holds a part of it. After `w` was raised, the lower one counts until all members have synced.',
+  'A change stays unfinished if the node that you asked dies in the middle of it, and a second member that took part dies too. The bucket then cannot be changed until that second member returns, or until all unreachable members have returned or are removed. If the change was a creation in a mode other than the default, the bucket cannot be used meanwhile either.',
+]
+
+const RARE = 'Rare cases'
+const FEED: Sections = {
+  [RARE]: FEED_PAGES,
+  'Event streams': [...STREAMS, ...FEED_IDS],
+  'What a feed costs': FEED_COSTS,
+}
+const DROPPING: Sections = { [RARE]: DROPS, 'With members absent': ABSENT_MEMBERS }
+
+const BY_OPERATION: Readonly<Record<string, Sections>> = {
+  getKey: { [RARE]: READS },
+  putKey: { [RARE]: WRITES, Retries: RETRIES, 'The first write to a bucket': FIRST_WRITES },
+  incrementKey: { Retries: RETRIES },
+  updateKey: { Retries: RETRIES },
+  listKeys: {
+    'With values': LISTED_VALUES,
+    'As JSON Lines': LISTED_LINES,
+    'Without a quorum': SALVAGE,
+    'From a snapshot': SNAPSHOT_READS,
+  },
+  deletePrefix: { [RARE]: PREFIX_DELETIONS },
+  batch: { [RARE]: BATCHES, MessagePack: MESSAGEPACK, Retries: BATCH_RETRIES },
+  watchKey: { 'Event streams': STREAMS },
+  readChanges: FEED,
+  streamChanges: FEED,
+  takeSnapshot: { [RARE]: SNAPSHOTS, 'Reading it': SNAPSHOT_READS },
+  listBuckets: { [RARE]: ALL_BUCKETS },
+  getBucket: { [RARE]: UNCONFIGURED },
+  putBucket: { [RARE]: SETTINGS, 'With members absent': ABSENT_MEMBERS },
+  deleteBucket: DROPPING,
+  clearBucket: DROPPING,
+}
+
+interface Operation {
+  readonly operationId?: string
+  description?: string
+}
+
+export function addRareCases(paths: object): void {
+  const items = Object.values(paths) as readonly Record<string, Operation>[]
+  const operations = items.flatMap((item) => Object.values(item))
+  for (const [id, sections] of Object.entries(BY_OPERATION)) {
+    const operation = operations.find(({ operationId }) => operationId === id)
+    assert(operation, `no route has the operationId ${id}`)
+    const folds = Object.entries(sections).map(([title, cases]) => folded(title, bulleted(cases)))
+    operation.description = [operation.description ?? '', ...folds].join('\n\n').trimStart()
+  }
+}
