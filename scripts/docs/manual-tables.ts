@@ -1,11 +1,10 @@
-// Writes the manual's tables of alerts and error codes from their sources: `npx node scripts/docs/manual-tables.ts`.
+// Writes the manual's table of alerts from its source: `npx node scripts/docs/manual-tables.ts`.
 // A page marks its table with the lines `<!-- generated NAME -->` and `<!-- end -->`.
 
 import assert from 'node:assert'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'yaml'
-import { type ProblemCode, PROBLEMS } from '../../src/server/http/errors/problems.ts'
 import { readArguments } from '../support/command-line.ts'
 import { PROJECT_ROOT } from '../release/checkout.ts'
 
@@ -34,53 +33,6 @@ const ALERTS_BY_SECTION: Readonly<Record<string, readonly string[]>> = {
   '../reference/limits.md#limits-that-fill-with-age': ['QuorateHistoryNearLimit'],
   '../specification/limits.md#redis-connections': ['QuorateRedisConnectionsRefused'],
   '../specification/operations.md#exits-and-signals': ['QuorateMemberRestarting'],
-}
-
-/** The section that has the limit or the remedy for an error code, relative to the HTTP reference. */
-const CODES_BY_SECTION: Readonly<Record<string, readonly ProblemCode[]>> = {
-  '#browsers': ['cross-origin', 'host-not-allowed'],
-  '#bucket-settings': ['bucket-fixed'],
-  '#buckets-with-members-absent': ['members-unreachable'],
-  '#conditional-requests': ['precondition-failed'],
-  '#expecting-a-mode': ['wrong-bucket-mode'],
-  '#keys-and-values': ['bad-key'],
-  '#new-buckets': ['no-such-bucket'],
-  '#request-options': ['bad-header', 'bad-query', 'bad-quorum', 'deadline-passed'],
-  '#touch': ['touch-unsupported'],
-  'consistency.md#siblings-and-contexts': ['bad-context', 'context-not-reached', 'too-many-siblings'],
-  'limits.md#batches': ['batch-too-large', 'result-too-large'],
-  'limits.md#counters-sets-and-maps': ['collection-too-large'],
-  'limits.md#file-descriptors': ['too-many-connections'],
-  'limits.md#http-requests': [
-    'slow-request',
-    'value-too-large',
-    'transaction-too-large',
-    'key-too-long',
-    'too-many-watchers',
-    'meta-too-large',
-    'headers-too-large',
-  ],
-  'limits.md#limits-that-fill-with-age': ['too-many-deletions'],
-  '../guides/atomic.md#increment': ['not-an-integer', 'integer-overflow'],
-  '../guides/bucket-modes.md': ['increment-unsupported', 'put-unsupported', 'update-unsupported', 'lease-unsupported'],
-  '../guides/ranges.md': ['not-ordered'],
-  '../guides/retries.md#idempotency-keys': ['idempotency-mismatch'],
-  '../guides/retries.md#late-retries': ['retry-too-old'],
-  '../guides/watching.md#the-change-feed': ['no-feed', 'cursor-expired'],
-  '../operations/failures.md': ['quorum-not-met'],
-  '../operations/members.md#when-the-data-does-not-fit': ['no-room'],
-  '../operations/members.md#when-a-removal-could-lose-data': ['quorum-at-risk'],
-  '../operations/monitoring.md#readiness': ['not-ready'],
-  '../operations/recover.md#corrupt-and-lost-values': ['value-lost'],
-  '../operations/running.md#overload': ['overloaded'],
-  '../operations/running.md#resource-limits': ['storage-full'],
-  '../operations/security.md#tokens': ['unauthenticated', 'forbidden'],
-  '../operations/upgrading.md#feature-levels': ['upgrade-required'],
-  '../specification/clients.md#slow-nodes': ['hedge-refused'],
-  '../specification/clients.md#fences': ['outside-fence'],
-  '../specification/guarantees.md#known-exceptions': ['clock-ahead'],
-  '../specification/http.md#leases': ['bad-lease-token', 'lease-lost'],
-  '../specification/http.md#snapshots': ['bad-snapshot', 'snapshot-expired', 'no-snapshot'],
 }
 
 /** The placeholder for each template expression in an alert's annotations. */
@@ -131,12 +83,6 @@ function alertRows(): string[][] {
     ])
 }
 
-function errorRows(): string[][] {
-  return Object.entries(PROBLEMS)
-    .toSorted(([, a], [, b]) => a.status - b.status)
-    .map(([code, { status, title }]) => [String(status), linked(code, CODES_BY_SECTION), title])
-}
-
 function pageWithTable(page: string, name: string, heads: string[], rows: string[][]): { path: string; text: string } {
   const lineOf = (cells: string[]): string => `| ${cells.join(' | ')} |`
   const table = [lineOf(heads), `${'|---'.repeat(heads.length)}|`, ...rows.map(lineOf)].join('\n')
@@ -151,7 +97,6 @@ function pageWithTable(page: string, name: string, heads: string[], rows: string
 export function generatedPages(): { path: string; text: string }[] {
   return [
     pageWithTable('docs/operations/runbooks.md', 'alerts', ['Alert', 'Severity', 'Meaning', 'Next step'], alertRows()),
-    pageWithTable('docs/reference/http.md', 'errors', ['Status', 'Code', 'Meaning'], errorRows()),
   ]
 }
 

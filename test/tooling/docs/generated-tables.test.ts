@@ -1,4 +1,4 @@
-// The manual's tables of alerts and error codes agree with their sources.
+// The manual's table of alerts agrees with its source.
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
