@@ -1,5 +1,4 @@
-// The introduction of the OpenAPI document, which `/docs` shows above the routes. It is Markdown. Swagger UI keeps line
-// breaks, so each paragraph is one line.
+// The introduction of the OpenAPI document, which `/docs` shows above the routes. It is Markdown.
 
 import { PROBLEMS } from '../errors/problems.ts'
 import { bulleted, folded } from './markdown.ts'
