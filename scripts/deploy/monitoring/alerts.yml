@@ -1,4 +1,5 @@
 # Alert rules: severity `page` needs attention now, `ticket` can wait. `test/tooling/deploy/alerts.yml` tests when they fire.
+# The annotation `do` gives the next step, and `manual` the section that says more, as a path in the package.
 #
 # Objectives over 30 days: 99.9% of key requests get a status other than 5xx, and 99% are answered within 100 ms. The burn-rate alerts use a
 # long and a short window together (The Site Reliability Workbook, chapter 5). The long one ignores brief spikes; the short one ends the
@@ -196,6 +197,7 @@ groups:
         annotations:
           summary: 'Quorate fails {{ $value | humanizePercentage }} of key requests'
           do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.'
+          manual: docs/operations/failures.md#what-works
       - alert: QuorateFailingSlowly
         expr: >-
           (quorate:failed:ratio_rate1d > 3 * 0.001 and quorate:failed:ratio_rate2h > 3 * 0.001 and quorate:failed:increase1d >= 10)
@@ -206,6 +208,7 @@ groups:
         annotations:
           summary: 'Quorate fails {{ $value | humanizePercentage }} of key requests'
           do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.'
+          manual: docs/operations/failures.md#what-works
       - alert: QuorateSlowFast
         expr: >-
           (quorate:slow:ratio_rate1h > 14.4 * 0.01 and quorate:slow:ratio_rate5m > 14.4 * 0.01 and quorate:slow:increase1h >= 10)
@@ -216,6 +219,7 @@ groups:
         annotations:
           summary: 'Quorate takes more than 100 ms for {{ $value | humanizePercentage }} of key requests'
           do: 'Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.'
+          manual: docs/operations/failures.md#slow-requests
       - alert: QuorateSlowSlowly
         expr: >-
           (quorate:slow:ratio_rate1d > 3 * 0.01 and quorate:slow:ratio_rate2h > 3 * 0.01 and quorate:slow:increase1d >= 10)
@@ -226,6 +230,7 @@ groups:
         annotations:
           summary: 'Quorate takes more than 100 ms for {{ $value | humanizePercentage }} of key requests'
           do: 'Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.'
+          manual: docs/operations/failures.md#slow-requests
 
   - name: quorate-state
     rules:
@@ -237,6 +242,7 @@ groups:
         annotations:
           summary: 'Prometheus cannot scrape any Quorate node'
           do: 'Check that the nodes run (docker service ps) and read the log of one.'
+          manual: docs/operations/monitoring.md#prometheus-and-grafana
       - alert: QuorateSeveralMembersAway
         # The processes of one node (db1, db1.p2, …) count once, because they hold different partitions.
         expr: >-
@@ -246,6 +252,7 @@ groups:
         annotations:
           summary: '{{ $value }} hosts have members that no node reaches; some keys may have lost most of their replicas'
           do: 'Bring one of them back first. Do not remove or wipe a member while others are down.'
+          manual: docs/operations/failures.md#a-lost-majority
       - alert: QuorateMemberAway
         expr: >-
           max by (peer) (quorate_peer_reachable) == 0
@@ -254,6 +261,7 @@ groups:
         annotations:
           summary: '{{ $labels.peer }} is unreachable from every node'
           do: 'Restart it with its volume. If the volume is lost, start it empty and it rebuilds. Remove it only if the host will not return.'
+          manual: docs/operations/failures.md#a-dead-member
       - alert: QuorateMemberRestarting
         # Reachability misses short outages and start times miss short-lived processes, so both are used. Rotating the secret takes three
         # restarts, which must not fire the alert.
@@ -265,6 +273,7 @@ groups:
         annotations:
           summary: '{{ $labels.peer }} keeps restarting'
           do: 'Read the end of its log. If the log gives no cause, the kernel may have killed it for exceeding its memory limit.'
+          manual: docs/operations/failures.md#a-node-that-exits
       - alert: QuorateLinkBroken
         expr: >-
           min by (peer) (quorate_peer_reachable) == 0 and max by (peer) (quorate_peer_reachable) == 1
@@ -273,6 +282,7 @@ groups:
         annotations:
           summary: '{{ $labels.peer }} is reachable from some nodes but not from others'
           do: 'Look for a network partition or a firewall that blocks port 7481.'
+          manual: docs/operations/failures.md#a-broken-network
       - alert: QuorateMemberSlow
         # A long stall closes the links, which interrupts the series, so the rule averages over time.
         expr: >-
@@ -282,6 +292,7 @@ groups:
         annotations:
           summary: '{{ $labels.peer }} answers much later than the other members'
           do: 'Look for a CPU limit, swapping, an overloaded machine or a bad network link. Requests prefer the other members meanwhile.'
+          manual: docs/operations/failures.md#slow-requests
       - alert: QuorateNotReady
         expr: >-
           (quorate_ready == 0) * on (instance) group_left (node) quorate_build_info
@@ -290,6 +301,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} is running but not ready'
           do: 'Read the reason at http://{{ $labels.instance }}/readyz.'
+          manual: docs/operations/monitoring.md#readiness
       - alert: QuorateStorageFull
         expr: >-
           (quorate_storage_full == 1) * on (instance) group_left (node) quorate_build_info
@@ -298,6 +310,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} refuses writes because its storage is full'
           do: 'The quorate_storage_lacks_* metrics name the resource. Raise its limit, delete data or add a node.'
+          manual: docs/operations/production.md#resource-limits
       # Buckets with eviction, and values that can move to disk, are meant to fill the memory, and give it up when it is needed.
       - alert: QuorateMemoryFilling
         expr: >-
@@ -307,6 +320,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its memory'
           do: 'Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.'
+          manual: docs/operations/production.md#resource-limits
       # The fuller of the budget and the file system. Other members and programs may share the file system, so its own size counts.
       - record: quorate:disk_used:ratio
         expr: >-
@@ -322,6 +336,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its disk'
           do: 'Add a node or free disk space on that host.'
+          manual: docs/operations/production.md#resource-limits
       - alert: QuorateDataLost
         expr: >-
           max(quorate_unaccepted_losses) > 0
@@ -329,6 +344,7 @@ groups:
         annotations:
           summary: 'Keys may be lost, because some partitions had no intact replica'
           do: 'Run quorate cluster to see the affected buckets. Restore only those, and then run quorate repair --accept-loss.'
+          manual: docs/operations/failures.md#lost-keys
       - alert: QuorateValuesUnreadable
         expr: >-
           (quorate_values_unreadable > 0) * on (instance) group_left (node) quorate_build_info
@@ -337,6 +353,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has {{ $value }} values of which no reachable replica has an intact copy'
           do: 'Bring back the members that are down. If all are up, quorate backup names the lost keys, and quorate restore with --bucket and --prefix replaces them.'
+          manual: docs/operations/failures.md#corrupt-and-lost-values
       - alert: QuorateValuesCorrupt
         expr: >-
           (increase(quorate_values_corrupt_total[1h]) > 0) * on (instance) group_left (node) quorate_build_info
@@ -344,6 +361,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has found corrupt values on its disk'
           do: 'It repairs them from other replicas. Read its log, check the disk, and run quorate repair on that node to check all its values.'
+          manual: docs/operations/failures.md#corrupt-and-lost-values
       - alert: QuorateCompactionBehind
         expr: >-
           (quorate_values_dead_bytes > quorate_values_disk_bytes > 2 ^ 28) * on (instance) group_left (node) quorate_build_info
@@ -352,6 +370,7 @@ groups:
         annotations:
           summary: 'The value files of {{ $labels.node }} hold {{ $value | humanize1024 }}B of dead data, which is more than their live data'
           do: 'Check whether its disk is too full or too slow for compaction.'
+          manual: docs/operations/production.md#values-on-disk
       - alert: QuorateRedisConnectionsRefused
         expr: >-
           (sum by (instance) (rate(quorate_redis_connections_total{result="rejected"}[5m])) > 0) * on (instance) group_left (node) quorate_build_info
@@ -360,6 +379,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} refuses Redis clients because it has too many connections'
           do: 'Look for a client that leaks connections, spread the clients over more nodes, or raise the limit on open files.'
+          manual: docs/reference/limits.md#redis-connections
       - alert: QuorateShedding
         expr: >-
           (sum by (instance) (rate(quorate_admission_shed_total{reason!="gone"}[5m])) > 1) * on (instance) group_left (node) quorate_build_info
@@ -368,6 +388,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} refuses {{ $value | humanize }} operations a second because it is overloaded'
           do: 'Look at the reason label of quorate_admission_shed_total. For cpu, spread the clients or add nodes; for replicas, find the slow member or disk.'
+          manual: docs/operations/production.md#overload
       - alert: QuorateHintsFilling
         expr: >-
           (quorate_hint_bytes / quorate_hint_bytes_max > 0.8) * on (instance) group_left (node) quorate_build_info
@@ -376,6 +397,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its hint quota'
           do: 'Run quorate hints to find the absent member and bring it back. At its quota this node stops acting as a fallback.'
+          manual: docs/operations/failures.md#a-dead-member
       - alert: QuorateHintsNotDelivered
         expr: >-
           max by (peer) (label_replace(quorate_hint_oldest_age_seconds_by_target, "peer", "$1", "target", "(.*)")) > 300 and on (peer) max by (peer) (quorate_peer_reachable) == 1
@@ -384,6 +406,7 @@ groups:
         annotations:
           summary: 'Hints for {{ $labels.peer }} have waited {{ $value | humanizeDuration }} although it is reachable'
           do: 'Read the log of that member and check whether its storage is full.'
+          manual: docs/operations/failures.md#a-member-that-cannot-store-writes
       - alert: QuorateNotCompared
         # An unreachable member cannot be synced, and a bootstrapping node syncs with one member at a time.
         expr: >-
@@ -394,6 +417,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has had no anti-entropy sync with some member for {{ $value | humanizeDuration }}'
           do: 'Run quorate repair --url http://{{ $labels.instance }} to see what fails.'
+          manual: docs/reference/cli.md#repair
       - alert: QuorateFillingStuck
         # A partition counts until it is synced with all its replicas, so for most of a rebuild only the key count shows progress.
         expr: >-
@@ -405,6 +429,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} is bootstrapping and makes no progress'
           do: 'Run quorate cluster. An unreachable member is the usual cause.'
+          manual: docs/operations/failures.md#a-lost-disk
       - alert: QuorateReplicasShareHost
         expr: >-
           max(quorate_partitions_sharing_host) > 0
@@ -413,6 +438,7 @@ groups:
         annotations:
           summary: '{{ $value }} partitions have several replicas on one host'
           do: 'Run quorate cluster. Its warning says whether hosts or zones are missing.'
+          manual: docs/operations/production.md#using-every-core
       - alert: QuorateHistoryNearLimit
         expr: >-
           max by (limit) (quorate_history_used / quorate_history_max) >= 0.8
@@ -421,6 +447,7 @@ groups:
         annotations:
           summary: 'The cluster has used {{ $value | humanizePercentage }} of its limit on {{ $labels.limit }}'
           do: 'Run quorate cluster. Its warning has the way out, such as reusing the names of deleted buckets.'
+          manual: docs/reference/limits.md#limits-that-fill-with-age
       - alert: QuorateClockOff
         expr: >-
           (quorate_clock_offset_seconds > 0.25) * on (instance) group_left (node) quorate_build_info
@@ -429,6 +456,7 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.node }} is off by {{ $value | humanizeDuration }}; at 500ms the node stops serving'
           do: 'Check time synchronization on that host.'
+          manual: docs/internals/architecture.md#one-clock-is-wrong
       - alert: QuorateCertificateExpiring
         expr: >-
           (quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 86400) * on (instance) group_left (node) quorate_build_info
@@ -436,7 +464,8 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'The certificate of {{ $labels.node }} expires in {{ $value | humanizeDuration }}'
-          do: 'Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them.'
+          do: 'Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them. If it logs nothing, it still sees the old files; with Docker, mount their directory.'
+          manual: docs/operations/monitoring.md#certificates
       - alert: QuorateCertificateEnding
         expr: >-
           (quorate_tls_certificate_expiry_timestamp_seconds - time() < 86400) * on (instance) group_left (node) quorate_build_info
@@ -444,4 +473,5 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'The certificate of {{ $labels.node }} expires within a day, or has expired'
-          do: 'Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them.'
+          do: 'Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them. If it logs nothing, it still sees the old files; with Docker, mount their directory.'
+          manual: docs/operations/monitoring.md#certificates

@@ -4,6 +4,11 @@
 //
 // That read need not be atomic with the write. A key that has had a value or a delete since the damage cannot seem lost
 // again, because nothing is purged in a lost partition.
+//
+// A key that was deleted or has expired since the loss was found gives an ordinary miss. So do the keys of up to 1,000
+// buckets that were created, cleared or deleted since. A bucket without settings may be older than the damage, so it
+// counts as created only once it is configured while empty. These rules begin when the rebuild has found the loss.
+// Before that, reads lack a quorum, and a counter may still take increments.
 
 import { dependsOnValue, isReading } from '../../core/atomic/steps.ts'
 import { type Call, coordinatorOf, isWrite, type Method, type OutcomeOf } from '../../dynamo/coordinator/calls.ts'

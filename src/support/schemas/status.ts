@@ -39,7 +39,11 @@ const changeJson = {
 
 const LossJson = Type.Object({
   member: text('The member whose data was lost.'),
-  cause: optional(text('`damage`, `lost-disk` or `removal`. Only after damage do absent keys get `value-lost`.')),
+  cause: optional(
+    text(
+      '`damage`, `lost-disk` or `removal`. Only after damage do absent keys get `value-lost`. Damage is reported for all buckets but caches, and guards all backups, exports and mirrors. The other causes are reported for durable buckets that are not caches, and guard the copies of the whole cluster or of such a bucket with an affected `n`. A cluster of caches reports them for the default `n`, because it may have had unconfigured buckets.',
+    ),
+  ),
   foundAt: text('When the loss was found, in ISO 8601.'),
   partitions: count('The partitions that had no intact replica; 0 after `start --accept-loss`.'),
   replicationFactors: listOf(integer(), 'The `n` of the buckets to which those partitions belong.'),

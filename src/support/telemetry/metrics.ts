@@ -126,7 +126,7 @@ export function createMetrics(
       if (readAdmission !== null) addAdmission(set, readAdmission())
       set.counter(
         'quorate_batch_operations_total',
-        'Operations in batches, by the status class of their result.',
+        'Operations in batches, by the status class of their result; the batch itself counts as a 200.',
         [...batched].flatMap(([op, counts]) => samplesByClass({ op }, counts)),
       )
       set.histogram(
@@ -179,7 +179,11 @@ function ifStarted<T>(read: () => T): T | null {
 }
 
 function addHttp(set: MetricSet, routes: readonly RouteLatency[], overloaded: number): void {
-  set.counter('quorate_http_overloaded_total', 'Requests refused with 429 because the node was overloaded.', overloaded)
+  set.counter(
+    'quorate_http_overloaded_total',
+    'Requests refused with 429 because the node was overloaded; if quorate_admission_shed_total does not grow too, large values arrive too fast, or very slowly from many clients.',
+    overloaded,
+  )
   set.histogram(
     'quorate_http_request_duration_seconds',
     'Time from the arrival of the request headers to the end of the response.',
@@ -216,7 +220,7 @@ function addRedis(set: MetricSet, redis: RedisCounters): void {
   ])
   set.histogram(
     'quorate_redis_command_duration_seconds',
-    'Time from the start of a Redis command on keys to its reply.',
+    'Time from the start of a Redis command on keys to its reply; the result is failed only if the cluster is at fault.',
     [...redis.latency.byClass].map(([status, histogram]) => ({
       labels: { result: status === '5xx' ? 'failed' : 'ok' },
       histogram,
@@ -269,12 +273,20 @@ function addRepair(set: MetricSet, source: MetricsSource): void {
   set.counter('quorate_repair_rounds_total', 'Anti-entropy rounds.', status.rounds)
   set.counter('quorate_repair_round_failures_total', 'Anti-entropy rounds that failed.', status.roundFailures)
   set.counter('quorate_repair_comparisons_total', 'Partitions compared by anti-entropy.', status.comparisons)
-  set.counter('quorate_repair_keys_total', 'Keys repaired by anti-entropy.', status.keysRepaired)
+  set.counter(
+    'quorate_repair_keys_total',
+    'Keys in which anti-entropy added or removed a live value.',
+    status.keysRepaired,
+  )
   set.counter('quorate_repair_sent_bytes_total', 'Bytes sent by anti-entropy.', status.bytesSent)
   set.counter('quorate_repair_received_bytes_total', 'Bytes received by anti-entropy.', status.bytesReceived)
   set.counter('quorate_read_repairs_total', 'Keys repaired by reads.', status.readRepairs)
   set.counter('quorate_collected_total', 'Tombstones and expired versions purged.', status.collected)
-  set.gauge('quorate_partitions_filling', 'Partitions that this node is still bootstrapping.', status.filling)
+  set.gauge(
+    'quorate_partitions_filling',
+    'Partitions that this node is still bootstrapping; the number may fall only at the end of a rebuild.',
+    status.filling,
+  )
   set.gauge(
     'quorate_repair_oldest_comparison_age_seconds',
     'Longest time since an anti-entropy round with any peer, or since the start if there was none; absent without peers.',

@@ -73,7 +73,13 @@ export function addStatsMetrics(set: MetricSet, stats: Fields): void {
   }
   if (stats['traffic'] === undefined) return
   const traffic = fieldsOf(stats['traffic'])
-  addFrames(set, traffic, 'frames', 'quorate_link_frames_total', 'Frames exchanged with peers.')
+  addFrames(
+    set,
+    traffic,
+    'frames',
+    'quorate_link_frames_total',
+    'Frames exchanged with peers; each read or write in a batch counts as one.',
+  )
   addFrames(set, traffic, 'bytes', 'quorate_link_bytes_total', 'Bytes exchanged with peers.')
   addCloses(set, fieldsOf(traffic['closed']))
 }
@@ -84,22 +90,31 @@ function addBuckets(set: MetricSet, buckets: readonly Fields[]): void {
       typeof value === 'number' ? [[{ bucket: String(name), ...labels }, value]] : [],
     )
   set.gauge('quorate_bucket_keys', 'Keys of a configured bucket on this node, including tombstones.', samples('keys'))
-  set.gauge('quorate_bucket_bytes', 'Memory that a configured bucket takes on this node.', samples('bytes'))
+  set.gauge(
+    'quorate_bucket_bytes',
+    'Memory that the records, index entries and hints of a configured bucket take on this node.',
+    samples('bytes'),
+  )
   set.gauge(
     'quorate_bucket_disk_bytes',
     'Size of the values of a configured bucket that this node keeps on disk.',
     samples('diskBytes'),
   )
   set.gauge('quorate_bucket_bytes_max', 'The maxBytes of a bucket with eviction.', samples('maxBytes'))
-  set.counter('quorate_evictions_total', 'Records removed from a bucket with eviction on this node.', [
-    ...samples('evicted', { reason: 'memory' }),
-    ...samples('expired', { reason: 'expired' }),
-    ...samples('invalidated', { reason: 'invalidated' }),
-  ])
-  set.counter('quorate_cache_reads_total', "Reads of this node's replica of a bucket with eviction.", [
-    ...samples('hits', { result: 'hit' }),
-    ...samples('misses', { result: 'miss' }),
-  ])
+  set.counter(
+    'quorate_evictions_total',
+    'Records removed from a bucket with eviction on this node; invalidated means that this replica missed writes that the others have evicted.',
+    [
+      ...samples('evicted', { reason: 'memory' }),
+      ...samples('expired', { reason: 'expired' }),
+      ...samples('invalidated', { reason: 'invalidated' }),
+    ],
+  )
+  set.counter(
+    'quorate_cache_reads_total',
+    "Reads of this node's replica of a bucket with eviction; a request counts at each replica that it asks.",
+    [...samples('hits', { result: 'hit' }), ...samples('misses', { result: 'miss' })],
+  )
 }
 
 function addHistory(set: MetricSet, limits: readonly Fields[]): void {

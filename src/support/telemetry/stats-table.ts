@@ -275,7 +275,11 @@ export const STATS_METRICS: readonly StatsMetric[] = [
     'Lease reads that could not wait, because too many were waiting.',
   ),
   gauge('quorate_lease_waiters', 'leases.waiters', 'Lease reads that are waiting for another holder.'),
-  gauge('quorate_transaction_locks', 'transactions.locks', 'Keys on this node that a transaction has locked.'),
+  gauge(
+    'quorate_transaction_locks',
+    'transactions.locks',
+    'Keys on this node that a transaction has locked; they are counted in the background, so the number lags behind.',
+  ),
   counter(
     'quorate_transaction_locks_resolved_total',
     'transactions.resolved',

@@ -1,4 +1,4 @@
-// Follows the procedures of docs/operations/recover.md that need several members, with buckets that have one copy of each
+// Follows the procedures of docs/operations/failures.md that need several members, with buckets that have one copy of each
 // key. `damaged-start.test.ts` and `lost-values.test.ts` follow those of a sole member. The tests run in order.
 
 import { cpSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'

@@ -25,6 +25,7 @@ tests:
             exp_annotations:
               summary: 'Quorate fails 2% of key requests'
               do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
+              manual: docs/operations/failures.md#what-works
       # The alert ends soon after the failures do.
       - { alertname: QuorateFailingFast, eval_time: 215m }
       - { alertname: QuorateSlowFast, eval_time: 150m }
@@ -42,6 +43,7 @@ tests:
             exp_annotations:
               summary: 'Quorate fails 2% of key requests'
               do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
+              manual: docs/operations/failures.md#what-works
 
   - name: half of the operations in batches are slow
     interval: 1m
@@ -58,6 +60,7 @@ tests:
             exp_annotations:
               summary: Quorate takes more than 100 ms for 50% of key requests
               do: Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.
+              manual: docs/operations/failures.md#slow-requests
 
   - name: large batches are slow, but their operations are not
     interval: 1m
@@ -92,6 +95,7 @@ tests:
             exp_annotations:
               summary: 'Quorate fails 25% of key requests'
               do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
+              manual: docs/operations/failures.md#what-works
       - alertname: QuorateSlowFast
         eval_time: 10m
         exp_alerts:
@@ -99,6 +103,7 @@ tests:
             exp_annotations:
               summary: Quorate takes more than 100 ms for 25% of key requests
               do: Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.
+              manual: docs/operations/failures.md#slow-requests
 
   - name: every batch fails as a whole, one a minute
     interval: 1m
@@ -114,6 +119,7 @@ tests:
             exp_annotations:
               summary: 'Quorate fails 100% of key requests'
               do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
+              manual: docs/operations/failures.md#what-works
 
   - name: one of fifty requests fails, and five are slow
     interval: 1m
@@ -156,6 +162,7 @@ tests:
             exp_annotations:
               summary: 'Quorate fails 2% of key requests'
               do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507, or OOM on the Redis port, means that storage is full.
+              manual: docs/operations/failures.md#what-works
       - alertname: QuorateSlowFast
         eval_time: 80m
         exp_alerts:
@@ -163,6 +170,7 @@ tests:
             exp_annotations:
               summary: Quorate takes more than 100 ms for 50% of key requests
               do: Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.
+              manual: docs/operations/failures.md#slow-requests
       - alertname: QuorateRedisConnectionsRefused
         eval_time: 80m
         exp_alerts:
@@ -170,6 +178,7 @@ tests:
             exp_annotations:
               summary: host-1 refuses Redis clients because it has too many connections
               do: Look for a client that leaks connections, spread the clients over more nodes, or raise the limit on open files.
+              manual: docs/reference/limits.md#redis-connections
 
   - name: one member is unreachable, then a second one
     interval: 1m
@@ -187,6 +196,7 @@ tests:
             exp_annotations:
               summary: b is unreachable from every node
               do: Restart it with its volume. If the volume is lost, start it empty and it rebuilds. Remove it only if the host will not return.
+              manual: docs/operations/failures.md#a-dead-member
       - { alertname: QuorateSeveralMembersAway, eval_time: 20m }
       - alertname: QuorateSeveralMembersAway
         eval_time: 27m
@@ -195,6 +205,7 @@ tests:
             exp_annotations:
               summary: '2 hosts have members that no node reaches; some keys may have lost most of their replicas'
               do: Bring one of them back first. Do not remove or wipe a member while others are down.
+              manual: docs/operations/failures.md#a-lost-majority
 
   - name: one member is slow for long, and another briefly
     interval: 1m
@@ -211,6 +222,7 @@ tests:
             exp_annotations:
               summary: c answers much later than the other members
               do: Look for a CPU limit, swapping, an overloaded machine or a bad network link. Requests prefer the other members meanwhile.
+              manual: docs/operations/failures.md#slow-requests
       - { alertname: QuorateMemberSlow, eval_time: 20m }
 
   - name: a full node is reported by name
@@ -226,6 +238,7 @@ tests:
             exp_annotations:
               summary: 'host-1 refuses writes because its storage is full'
               do: The quorate_storage_lacks_* metrics name the resource. Raise its limit, delete data or add a node.
+              manual: docs/operations/production.md#resource-limits
 
   - name: all nodes restart in turn; later one crashes every four minutes
     interval: 1m
@@ -245,6 +258,7 @@ tests:
             exp_annotations: &restarting
               summary: c keeps restarting
               do: Read the end of its log. If the log gives no cause, the kernel may have killed it for exceeding its memory limit.
+              manual: docs/operations/failures.md#a-node-that-exits
 
   - name: a node restarts too quickly to be seen as unreachable, and changes its address
     interval: 1m
@@ -283,6 +297,7 @@ tests:
             exp_annotations:
               summary: host-2 is bootstrapping and makes no progress
               do: 'Run quorate cluster. An unreachable member is the usual cause.'
+              manual: docs/operations/failures.md#a-lost-disk
       - { alertname: QuorateNotCompared, eval_time: 50m }
 
   - name: c is down and comes back; b is reachable but never synced
@@ -303,6 +318,7 @@ tests:
             exp_annotations:
               summary: host-1 has had no anti-entropy sync with some member for 50m 0s
               do: Run quorate repair --url http://a to see what fails.
+              manual: docs/reference/cli.md#repair
 
   - name: a moves values to disk and is healthy, and b has nothing left to move and a failing disk
     interval: 1m
@@ -336,6 +352,7 @@ tests:
             exp_annotations:
               summary: host-2 has used 90% of its memory
               do: Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.
+              manual: docs/operations/production.md#resource-limits
       - alertname: QuorateValuesUnreadable
         eval_time: 65m
         exp_alerts:
@@ -343,6 +360,7 @@ tests:
             exp_annotations:
               summary: host-2 has 3 values of which no reachable replica has an intact copy
               do: Bring back the members that are down. If all are up, quorate backup names the lost keys, and quorate restore with --bucket and --prefix replaces them.
+              manual: docs/operations/failures.md#corrupt-and-lost-values
       - alertname: QuorateValuesCorrupt
         eval_time: 65m
         exp_alerts:
@@ -350,6 +368,7 @@ tests:
             exp_annotations:
               summary: host-2 has found corrupt values on its disk
               do: It repairs them from other replicas. Read its log, check the disk, and run quorate repair on that node to check all its values.
+              manual: docs/operations/failures.md#corrupt-and-lost-values
       - alertname: QuorateCompactionBehind
         eval_time: 65m
         exp_alerts:
@@ -357,6 +376,7 @@ tests:
             exp_annotations:
               summary: The value files of host-2 hold 2GiB of dead data, which is more than their live data
               do: Check whether its disk is too full or too slow for compaction.
+              manual: docs/operations/production.md#values-on-disk
 
   - name: hints fill the memory, and other processes fill the disk
     interval: 1m
@@ -405,10 +425,12 @@ tests:
             exp_annotations:
               summary: host-1 has used 90% of its memory
               do: Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.
+              manual: docs/operations/production.md#resource-limits
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
             exp_annotations:
               summary: host-3 has used 95% of its memory
               do: Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.
+              manual: docs/operations/production.md#resource-limits
       - alertname: QuorateHintsFilling
         eval_time: 20m
         exp_alerts:
@@ -416,6 +438,7 @@ tests:
             exp_annotations:
               summary: host-1 has used 90.91% of its hint quota
               do: 'Run quorate hints to find the absent member and bring it back. At its quota this node stops acting as a fallback.'
+              manual: docs/operations/failures.md#a-dead-member
       - alertname: QuorateDiskFilling
         eval_time: 20m
         exp_alerts:
@@ -423,8 +446,12 @@ tests:
             exp_annotations:
               summary: host-1 has used 97% of its disk
               do: &capacity Add a node or free disk space on that host.
+              manual: docs/operations/production.md#resource-limits
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
-            exp_annotations: { summary: host-3 has used 95% of its disk, do: *capacity }
+            exp_annotations:
+              summary: host-3 has used 95% of its disk
+              do: *capacity
+              manual: docs/operations/production.md#resource-limits
 
   - name: a loss is found, and accepted later
     interval: 1m
@@ -439,6 +466,7 @@ tests:
             exp_annotations:
               summary: Keys may be lost, because some partitions had no intact replica
               do: Run quorate cluster to see the affected buckets. Restore only those, and then run quorate repair --accept-loss.
+              manual: docs/operations/failures.md#lost-keys
       - { alertname: QuorateDataLost, eval_time: 25m, exp_alerts: [] }
 
   - name: replicas share a host briefly during a conversion, and later for good
@@ -454,6 +482,7 @@ tests:
             exp_annotations:
               summary: 12 partitions have several replicas on one host
               do: Run quorate cluster. Its warning says whether hosts or zones are missing.
+              manual: docs/operations/production.md#using-every-core
 
   - name: one clock is 300 ms off and another 200 ms
     interval: 1m
@@ -470,6 +499,7 @@ tests:
             exp_annotations:
               summary: The clock of host-1 is off by 300ms; at 500ms the node stops serving
               do: Check time synchronization on that host.
+              manual: docs/internals/architecture.md#one-clock-is-wrong
 
   - name: a node sheds load for half an hour, and the clients of another leave early
     interval: 1m
@@ -491,6 +521,7 @@ tests:
             exp_annotations:
               summary: a refuses 10 operations a second because it is overloaded
               do: Look at the reason label of quorate_admission_shed_total. For cpu, spread the clients or add nodes; for replicas, find the slow member or disk.
+              manual: docs/operations/production.md#overload
       - { alertname: QuorateShedding, eval_time: 40m }
 
   - name: two certificates near their end, and one of them is replaced
@@ -510,7 +541,8 @@ tests:
           - exp_labels: { severity: ticket, instance: a, node: host-1 }
             exp_annotations:
               summary: The certificate of host-1 expires in 13d 23h 50m 0s
-              do: &replace Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them.
+              do: &replace Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them. If it logs nothing, it still sees the old files; with Docker, mount their directory.
+              manual: docs/operations/monitoring.md#certificates
       - { alertname: QuorateCertificateExpiring, eval_time: 35m }
       - alertname: QuorateCertificateEnding
         eval_time: 20m
@@ -519,6 +551,7 @@ tests:
             exp_annotations:
               summary: The certificate of host-2 expires within a day, or has expired
               do: *replace
+              manual: docs/operations/monitoring.md#certificates
       - { alertname: QuorateCertificateEnding, eval_time: 35m, exp_alerts: *ending }
 
   - name: the deleted bucket names reach four fifths of their limit
@@ -535,3 +568,4 @@ tests:
             exp_annotations:
               summary: The cluster has used 80% of its limit on deleted-bucket-names
               do: Run quorate cluster. Its warning has the way out, such as reusing the names of deleted buckets.
+              manual: docs/reference/limits.md#limits-that-fill-with-age

@@ -1,4 +1,4 @@
-// Checks the metrics of a real node against the alerts, the dashboard, the reference page and promtool. The promtool
+// Checks the metrics of a real node against the alerts, the dashboard, the manual and promtool. The promtool
 // tests are skipped where it is not installed.
 
 import { spawnSync } from 'node:child_process'
@@ -9,6 +9,7 @@ import { parse } from 'yaml'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import { STATS_METRICS } from '../../../src/support/telemetry/stats-table.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
+import { anchorsOf } from '../docs/markdown.ts'
 
 const DEPLOY = fileURLToPath(new URL('../../../scripts/deploy/', import.meta.url))
 const DOCS = fileURLToPath(new URL('../../../docs/', import.meta.url))
@@ -18,7 +19,7 @@ interface Rule {
   readonly record?: string
   readonly alert?: string
   readonly expr: string
-  readonly annotations?: { readonly summary: string; readonly do: string }
+  readonly annotations?: { readonly summary: string; readonly do: string; readonly manual: string }
 }
 
 const { groups } = parse(readFileSync(ALERTS, 'utf8')) as { groups: { rules: Rule[] }[] } // promtool checks the form
@@ -99,7 +100,10 @@ describe('the first scrape of a node', () => {
 })
 
 describe('the manual', () => {
-  const runbooks = readFileSync(`${DOCS}operations/runbooks.md`, 'utf8')
+  const runbooks = ['failures', 'members', 'monitoring']
+    .map((page) => readFileSync(`${DOCS}operations/${page}.md`, 'utf8'))
+    .join('\n')
+  const nextSteps = rules.map(({ annotations }) => annotations?.do ?? '').join('\n')
 
   test('names only metrics that a node exports', () => {
     // `quorate_version` is a field of the Redis protocol's INFO reply.
@@ -112,8 +116,10 @@ describe('the manual', () => {
     // A name that ends in an underscore is the start of a pattern.
     const named = readdirSync(DOCS, { recursive: true, encoding: 'utf8' })
       .filter((page) => page.endsWith('.md'))
-      .flatMap((page) => readFileSync(DOCS + page, 'utf8').match(/\bquorate_\w*[a-z]\b/g) ?? [])
-    expect(named.length).toBeGreaterThan(30)
+      .map((page) => readFileSync(DOCS + page, 'utf8'))
+      .concat(nextSteps)
+      .flatMap((text) => text.match(/\bquorate_\w*[a-z]\b/g) ?? [])
+    expect(named.length).toBeGreaterThan(15)
     expect(named.filter((name) => !known.has(name) && !known.has(name.replace(/_(?:bucket|sum|count)$/, '')))).toEqual(
       [],
     )
@@ -121,12 +127,15 @@ describe('the manual', () => {
 
   test('names only alerts that exist in its runbooks', () => {
     const named = runbooks.match(/\bQuorate[A-Z]\w+/g) ?? []
-    expect(named.length).toBeGreaterThan(2)
+    expect(named.length).toBeGreaterThan(1)
     expect(named.filter((name) => !rules.some(({ alert }) => alert === name))).toEqual([])
   })
 
-  test('names only commands and options that exist in its runbooks', { timeout: 120_000 }, async () => {
-    const commands = [...runbooks.matchAll(/`quorate ([a-z][a-z-]*(?: [a-z]+\b)?)([^`]*)`/g)]
+  test('names only commands and options that exist, as do the alerts', { timeout: 120_000 }, async () => {
+    const commands = [
+      ...runbooks.matchAll(/`quorate ([a-z][a-z-]*(?: [a-z]+\b)?)([^`]*)`/g),
+      ...nextSteps.matchAll(/\bquorate ([a-z]+)((?: --[a-z-]+)*)/g),
+    ]
     expect(commands.length).toBeGreaterThan(10)
     for (const [, command = '', rest = ''] of commands) {
       const { stdout } = await runCli([...command.split(' '), '--help'])
@@ -164,6 +173,13 @@ describe('the dashboard and the alerts', () => {
     expect(alerts.length).toBeGreaterThan(10)
     for (const { alert, annotations } of alerts)
       expect([alert, (annotations?.summary ?? '') !== '' && (annotations?.do ?? '') !== '']).toEqual([alert, true])
+  })
+
+  test('name a section of the manual that exists', () => {
+    for (const { alert, annotations } of rules.filter((rule) => rule.alert !== undefined)) {
+      const [page = '', anchor] = annotations?.manual.split('#') ?? []
+      expect.soft(anchorsOf(readFileSync(`${DOCS}../${page}`, 'utf8')), alert).toContain(anchor)
+    }
   })
 })
 

@@ -2,7 +2,7 @@
 //
 // A bucket without an entry has the default settings, but its records may then be those of any mode. So a bucket that
 // has records and no entry is not served until a peer's table has the entry, an intact peer confirms that there is none,
-// or a restore or the operator supplies the settings.
+// or a restore or the operator supplies the settings. A conditional creation, as by a first write, supplies nothing.
 
 import { type BucketGeneration, parseStoredName, storedNameOf } from '../../../core/bucket-generation.ts'
 import { decodeRecord } from '../../../core/causality/record-encoding.ts'

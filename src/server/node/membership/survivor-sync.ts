@@ -1,5 +1,6 @@
 // Makes the remaining replicas sync with each other before a member is removed. A strict write may be on that member
-// and only one other, so without the sync a single lost disk during the removal would take its last copy.
+// and only one other, so without the sync a single lost disk during the removal would take its last copy. The
+// removal waits only briefly, and lists the members that did not finish in `unsynced`.
 
 import type { MemberReport } from '../../../core/removal/obstacles.ts'
 import { sleep } from '../../../support/ports/clock.ts'

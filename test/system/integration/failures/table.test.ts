@@ -19,8 +19,7 @@ interface Row {
   readonly exceptions: ReadonlyMap<string, string>
 }
 
-const page = (name: string): string =>
-  readFileSync(new URL(`../../../../docs/operations/${name}.md`, import.meta.url), 'utf8')
+const PAGE = readFileSync(new URL('../../../../docs/operations/failures.md', import.meta.url), 'utf8')
 
 function cellsOf(line: string): string[] {
   const cells = line.replaceAll('`', '').split('|').slice(1, -1)
@@ -40,7 +39,7 @@ function rowsOf(table: string): Row[] {
   })
 }
 
-const tables = (page('failures').match(/^\|.*\| Cut off \|.*\n(?:\|.*\n)+/gm) ?? []).map(rowsOf)
+const tables = (PAGE.match(/^\|.*\| Cut off \|.*\n(?:\|.*\n)+/gm) ?? []).map(rowsOf)
 
 let standby: Cluster
 beforeAll(async () => {
@@ -66,7 +65,7 @@ async function check(probe: Probe, site: Site, row: string): Promise<void> {
 /** Runs the commands of "A lost majority". The row "Add a node" has started the first of the two new nodes. */
 async function followRunbook(cluster: Cluster): Promise<void> {
   const survivor = { node: cluster.node(0) }
-  const [, runbook = ''] = page('recover').split('\n## A lost majority')
+  const runbook = PAGE.split('\n## ').find((section) => section.startsWith('A lost majority')) ?? ''
   const commands = runbook.match(/(?<=^ +quorate ).*/gm) ?? []
   expect(commands).toHaveLength(4)
   for (const command of commands) {
