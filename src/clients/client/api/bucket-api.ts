@@ -50,7 +50,10 @@ export interface Lock extends AsyncDisposable {
    * listeners run in the async context of the call of `lock`.
    */
   readonly signal: AbortSignal
-  /** Releases the lock. Returns whether the lock was held until now. It never affects another holder. */
+  /**
+   * Releases the lock. Returns whether the lock was held until now. It never affects another holder. If the cluster is
+   * out of reach, it throws, which `await using` ignores.
+   */
   release(): Promise<boolean>
 }
 

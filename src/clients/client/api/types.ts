@@ -160,7 +160,22 @@ export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | '
   readonly idempotencyKey?: string | undefined
 }
 
-/** The options of `transaction`. `timeout` covers all runs of its function. */
+/**
+ * The options of `transaction`. `timeout` covers all runs of its function.
+ *
+ * After a conflict, a client commits its waiting transactions as a group of at most 64 keys, 500 writes and 512 KiB. A
+ * transaction that is larger, or that only reads or only writes, joins none. Reading a key that the same client is
+ * committing counts as a conflict, and a commit does not wait for the client's other calls on its keys.
+ *
+ * - A call continues alone if its function takes over 100 ms, if its codec uses the version, timestamp or expiry of an
+ *   uncommitted value, if it has waited for 5 s or half of its remaining time, or if a node refuses the group.
+ * - If another client's write comes first, all functions run again. After four tries, a call tries once alone. Without a
+ *   group, it first waits for a random time of at most 2 s or a fifth of its remaining time.
+ * - If a call is aborted or times out after its group was sent, its writes are `unknown`. Before that they are dropped,
+ *   and the later functions run again.
+ * - If the group's outcome is `unknown`, or no node can cancel a refused commit, each call that writes gets that error.
+ *   All take effect, or none.
+ */
 export interface TransactionOptions extends WaitOptions {
   /**
    * Calls with the same key within 24 hours count once: after one has written, the others return a copy of its result
@@ -184,6 +199,15 @@ export interface RemoveOptions extends ChangeOptions {
 /**
  * The options of `getOrCompute`. `timeout` limits each request to the cluster. `signal` also ends the wait for a
  * computation.
+ *
+ * Concurrent calls in one client share the first one's function and options. The client renews the lease for up to a
+ * minute.
+ *
+ * - If the function throws, a waiting call runs its own. If that fails too, the calls that waited for both get the second
+ *   error.
+ * - If the key is written or deleted meanwhile, the result is returned but not stored, and calls that began meanwhile
+ *   start over.
+ * - If the token may only read, the function runs on a miss that nobody is computing, and nothing is stored.
  */
 export interface ComputeOptions extends ValueOptions {
   /**
@@ -228,7 +252,7 @@ export interface DeleteOptions extends CallOptions {
 export interface LockOptions extends CallOptions {
   /**
    * How long the lock outlasts a holder that dies, such as `'30s'`. A number is seconds, not milliseconds. Default: the
-   * handle's `ttl`, or else 30 s.
+   * handle's `ttl`, or else 30 s. It is from 100 ms to 7 days.
    *
    * The client renews the lock after a third of this time. To allow for the nodes' clocks, it gives the lock up early,
    * by 1 % of the TTL plus 500 ms. For a TTL below 2 s, a quarter of the TTL replaces the 500 ms.

@@ -162,6 +162,45 @@ const ABSENT_MEMBERS = [
   'A change stays unfinished if the node that you asked dies in the middle of it, and a second member that took part dies too. The bucket then cannot be changed until that second member returns, or until all unreachable members have returned or are removed. If the change was a creation in a mode other than the default, the bucket cannot be used meanwhile either.',
 ]
 
+const TRANSACTIONS = [
+  'Every operation may have `ifMatch`, or `ifNoneMatch` with `*`. The result of a `check` is 204, with the key’s `etag` if it has a value.',
+  'The idempotency key, the retry age, the timeout and `explain` are options of the whole request. A transaction of only `get` and `check` needs only the `read` scope, and ignores `Idempotency-Key`.',
+  'The idempotency key is stored with the transaction’s first key in sort order. If you reuse it for other operations, you get 422 only when they have the same first key.',
+  'The retry of a transaction whose operation has failed gets the same problem, with `"replayed": true`.',
+  'A value that does not fit in the response has the result `result-too-large`, and the transaction still takes effect.',
+  'If `check`s come first, in the order of their keys, a transaction stops at the first replaced key without locking it. If that is its smallest key, it writes nothing, unless it has an `Idempotency-Key` of your own.',
+  'Transactions on a key take turns, and those that cannot be served in time get 503 `not-applied`. A plain read or write waits only for the current turn.',
+  'A feed may report a key that was only locked, with its unchanged state. For a missing key, that is a deletion.',
+]
+
+const LEASE_READS = [
+  'A fresh value gets 200. Shortly before its expiry, one caller also gets `Quorate-Lease-Token`. This early refresh adds about 30 bytes to the value.',
+  'A value that has expired within `staleWhileRevalidateSeconds` gets 200 with `Quorate-Stale: ?1`, and one caller also gets the token. Meanwhile, a read that reports the expiry is `eventual`.',
+  'A negative entry gets 404 with `Quorate-Negative: ?1`.',
+  'A missing key gets 404 with the token. While another caller holds the lease, the read waits; at its timeout it gets 404 with `Retry-After`.',
+  'A wait also ends when the client closes its side of the connection, and with 503 when the node begins to drain. At most 10,000 reads for 1000 keys can wait on one node, and further ones get 404.',
+  'A caller without the `write` scope may wait, but never gets a token.',
+]
+
+const LEASE_WRITES = [
+  'A PUT or DELETE with the token ends the lease. Its retry gets 412 `lease-lost`, because the key has changed since the grant.',
+  'Such a request ignores `Quorate-Context`, and gets 400 if it has a precondition or an `Idempotency-Key`.',
+  'A token works through any node, even after its lease has ended. It gets 412 if a reachable replica has any other new version, if one has evicted newer data and so cannot rule out a delete, or if its bucket was deleted.',
+  'The holder’s value is dated 500 ms before the grant, as `Last-Modified` shows, so any later write wins.',
+]
+
+const CACHE_READS = [
+  'A read with a context that no reachable replica has seen gets 404 instead of 503.',
+  'An answer from the local cache (`localCacheMs`) is `eventual`. A change of the bucket drops those answers, and `explain` bypasses them.',
+  'The local cache holds 32 MiB or 1/64 of `--memory-bytes-max`, whichever is less, and no answer above a quarter of that.',
+]
+
+const CACHE_WRITES = [
+  '`maxBytes` counts keys, values, tombstones, hints and about 50 bytes per key. A value that exceeds the budget gets 413.',
+  'Hints take at most 5 % of the budget. Beyond that, fallbacks do not count towards `w`, and anti-entropy delivers the writes.',
+  'Writes wait while the disk is 8 MiB behind, and are refused if it is full. A lack of memory causes 507 only when no cache data is left.',
+]
+
 const RARE = 'Rare cases'
 const FEED: Sections = {
   [RARE]: FEED_PAGES,
@@ -171,8 +210,14 @@ const FEED: Sections = {
 const DROPPING: Sections = { [RARE]: DROPS, 'With members absent': ABSENT_MEMBERS }
 
 const BY_OPERATION: Readonly<Record<string, Sections>> = {
-  getKey: { [RARE]: READS },
-  putKey: { [RARE]: WRITES, Retries: RETRIES, 'The first write to a bucket': FIRST_WRITES },
+  getKey: { [RARE]: READS, 'With a lease': LEASE_READS, 'In a cache': CACHE_READS },
+  putKey: {
+    [RARE]: WRITES,
+    Retries: RETRIES,
+    'The first write to a bucket': FIRST_WRITES,
+    'With a lease token': LEASE_WRITES,
+    'In a cache': CACHE_WRITES,
+  },
   incrementKey: { Retries: RETRIES },
   updateKey: { Retries: RETRIES },
   listKeys: {
@@ -183,6 +228,7 @@ const BY_OPERATION: Readonly<Record<string, Sections>> = {
   },
   deletePrefix: { [RARE]: PREFIX_DELETIONS },
   batch: { [RARE]: BATCHES, MessagePack: MESSAGEPACK, Retries: BATCH_RETRIES },
+  transaction: { [RARE]: TRANSACTIONS },
   watchKey: { 'Event streams': STREAMS },
   readChanges: FEED,
   streamChanges: FEED,
