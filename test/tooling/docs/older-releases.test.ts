@@ -1,4 +1,4 @@
-// The manual describes the current release. Only the two pages on upgrades and the changelog speak of older ones.
+// The manual describes the current release. Only the page on upgrades and the changelog speak of older ones.
 
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import { PROJECT_ROOT } from '../../../scripts/release/checkout.ts'
 import { releases } from '../../../scripts/release/releases.ts'
 
 const UPGRADING = 'docs/operations/upgrading.md'
-const NOTES = 'docs/specification/older-releases.md'
+const NOTES = 'CHANGELOG.md'
 const OLDER_VERSIONS = releases().map(({ version }) => version)
 /** Three numbers that are not a part of an IP address. */
 const VERSION = /(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)/g
@@ -27,13 +27,20 @@ test('releases and feature levels are found, but not addresses or links to the u
   expect(mentionsIn('10.0.1.0, 0.1.0.7, Jedis 3.10.0 and [an upgrade](upgrading.md#feature-levels)')).toEqual([])
 })
 
-test('only the upgrading page and its notes mention an older release or a feature level', () => {
+test('only the upgrading page and the changelog mention an older release or a feature level', () => {
   const pages = globSync(['README.md', 'SECURITY.md', '{docs,examples}/**/*.md'], { cwd: PROJECT_ROOT })
   const mentions = (page: string): string[] => mentionsIn(readFileSync(join(PROJECT_ROOT, page), 'utf8'))
   expect(mentions(UPGRADING)).toEqual(expect.arrayContaining(OLDER_VERSIONS))
   expect(mentions(NOTES)).toEqual(expect.arrayContaining(OLDER_VERSIONS))
   const misplaced = pages
-    .filter((page) => page !== UPGRADING && page !== NOTES)
+    .filter((page) => page !== UPGRADING)
     .flatMap((page) => mentions(page).map((mention) => `${page}: ${mention}`))
   expect(misplaced, `move these facts to ${NOTES}`).toEqual([])
+})
+
+test.each(OLDER_VERSIONS)('the notes on a member that runs %s are under that release in the changelog', (version) => {
+  const sections = readFileSync(join(PROJECT_ROOT, NOTES), 'utf8').split(/^## /m)
+  expect(sections.find((section) => section.startsWith(`${version} `))).toContain(
+    `### While a member runs ${version}\n`,
+  )
 })
