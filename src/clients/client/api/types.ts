@@ -165,7 +165,8 @@ export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | '
  *
  * After a conflict, a client commits its waiting transactions as a group of at most 64 keys, 500 writes and 512 KiB. A
  * transaction that is larger, or that only reads or only writes, joins none. Reading a key that the same client is
- * committing counts as a conflict, and a commit does not wait for the client's other calls on its keys.
+ * committing counts as a conflict, and a commit does not wait for the client's other calls on its keys. A group starts
+ * functions for at most 100 ms. Transactions that only read a common key run side by side.
  *
  * - A call continues alone if its function takes over 100 ms, if its codec uses the version, timestamp or expiry of an
  *   uncommitted value, if it has waited for 5 s or half of its remaining time, or if a node refuses the group.
