@@ -25,6 +25,22 @@ interface SourceFlags extends CredentialFlags {
 /** How long an import may take to end after a signal. */
 const INTERRUPT_MS_MAX = 10_000
 
+const REDIS_HELP = `
+From Redis, the password may be in REDISCLI_AUTH. The --json summary has "skips"
+and "problems", which make the import exit with 1. "differences",
+"otherDatabases", "vanished" and "expired" do not. It names the first 100 keys
+for each reason. A dry run exits with 0 whenever it could read the source. The
+import warns of writes to the source, but may miss them if Redis saves an RDB
+file meanwhile, or refuses INFO.
+
+Unlike redis-cli, the import checks the name in the source's certificate. It
+sends --source-tls-name as SNI, and in a Redis Cluster also accepts the
+addresses that the nodes announce. --tls-ca applies to both sides, so put both
+authorities in its file, or write http:// in --url if Quorate has no TLS:
+
+  quorate import rediss://10.0.0.5:6380 --tls-ca redis-ca.pem \\
+    --source-tls-name cache.example --url http://quorate.internal:7480`
+
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(hideValuesInUsageErrors(command))
     .argument(
@@ -65,6 +81,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--partial-keys', 'accept rows in which some of several key columns are empty')
     .option('--short-rows', 'CSV: read cells that are missing at the end of a row as empty')
     .option('--run <id>', 'a name for this run in the JSON summary; any run resumes an earlier one', runId)
+    .addHelpText('after', REDIS_HELP)
   addWriteFlags(command).action(async (file: string) => {
     const isRedis = /^rediss?:\//i.test(file)
     if (isRedis) refuseFlags(command, FILE_FLAGS, 'files')
