@@ -20,7 +20,7 @@ type Catalogue = readonly {
 const SCRIPTS = { bash: bashScript, zsh: zshScript, fish: fishScript }
 
 const HELP_AFTER = `
-Save the script, and again after each upgrade:
+The bash script needs bash 4 or newer. Save the script, and again after each upgrade:
 
   quorate completion bash > ~/.quorate.bash    then add "source ~/.quorate.bash" to ~/.bashrc
   quorate completion zsh > ~/.quorate.zsh      then add "source ~/.quorate.zsh" to ~/.zshrc, after compinit
