@@ -6,9 +6,9 @@ import { bulleted, folded } from './markdown.ts'
 const BASICS = [
   'Quorate is a leaderless, Dynamo-style key-value store. Every node serves the whole API, and a value is any bytes.',
   '**Buckets.** A key belongs to a bucket, whose settings say how many replicas it has (N), how many of them a read (R) or a write (W) waits for, and what happens to concurrent writes. By default, you can write to a bucket without creating it. It then has three replicas, waits for two, and keeps concurrent writes as *siblings*. To choose another mode, such as `lww` or `atomic`, send `PUT /v1/buckets/{bucket}` before the first write.',
-  '**Contexts.** A read returns the header `Quorate-Context`, an opaque token that names the versions that it found. Send it with your next write of that key, which then replaces exactly those versions. In a `siblings` bucket, a PUT without a context replaces nothing and adds a sibling. `Quorate-Context: latest` replaces whatever the node finds.',
+  '**Contexts.** A read returns the header `Quorate-Context`, an opaque token that names the versions that it found. Send it with your next write of that key. In a `siblings` bucket, that write then replaces exactly those versions, and a PUT without a context replaces nothing and adds a sibling. `Quorate-Context: latest` replaces whatever the node finds.',
   '**Status 300.** A GET of a key with siblings returns 300, which is neither a redirect nor an error. The body has all `siblings` and one `context`. Merge the values, and PUT the result with that context. Buckets of other modes never answer 300.',
-  '**Errors.** An error is an RFC 9457 problem. Its `code` is stable, and its `detail` is for people and may change. A 4xx means that nothing was applied. A write that fails with `"outcome": "unknown"` may still take effect, so send the same `Idempotency-Key` with every attempt.',
+  '**Errors.** An error is an RFC 9457 problem. Its `code` is stable, and its `detail` is for people and may change. A 4xx means that nothing was applied. A write that fails with `"outcome": "unknown"` may still take effect, so send the same `Idempotency-Key` with every attempt. Outside atomic buckets a DELETE cannot use one, so send it with the context of an earlier read instead.',
 ]
 
 const MISREAD = [
@@ -23,13 +23,15 @@ const MISREAD = [
 ]
 
 const REQUEST_RULES = [
-  'An option has no effect on requests that it does not apply to. Levels, booleans and units are case-insensitive, and this document gives only one spelling of each. Raw bytes outside ASCII in a URL get 400, and bucket names that end in NUL, `gen:` and a number are reserved.',
+  'An option has no effect on requests that it does not apply to. Quorum levels, booleans and units are case-insensitive, and this document gives only one spelling of each.',
+  'Raw bytes outside ASCII in a URL get 400. Bucket names that end in NUL, `gen:` and a number are reserved.',
   'Response headers that a client sends back are ignored, and so are unknown query parameters. Under `/v1`, the response header `Ignored-Parameters` lists the first eight of those, each percent-encoded and cut at 128 bytes. It leaves out what clients and proxies add: names that begin with `_`, `x-` or `utm_`, and ids of requests and traces, such as `requestId` and `traceparent`.',
   'A request that could be misread gets 400, which says what to send instead. That is a request with:',
   bulleted(MISREAD),
   '`X-Idempotency-Key` is another name of `Idempotency-Key`, which wins if both are sent. It is ignored where `Idempotency-Key` would get 400: if it is malformed or too long, or beside a lease token.',
   'The bucket, cluster and `dev` routes read a body as JSON if it has a JSON type, the form type that `curl -d` sends, or no type.',
-  'Responses under `/v1` carry `Cache-Control: no-store`. A request on a key that is refused before any replica is asked has a receipt with `required=0, replied=0`. Some responses have no `Quorate-Context`, because a write with it would overwrite values that the client has not seen. They are 400, 412, the 404 for an unknown `?sibling=`, and a 304 that was caused by a date or by `*`.',
+  'Responses under `/v1` carry `Cache-Control: no-store`. A request on a key that is refused before any replica is asked has a receipt with `required=0, replied=0`.',
+  'Some responses have no `Quorate-Context`, because a write with it would overwrite values that the client has not seen. They are 400, 412, the 404 for an unknown `?sibling=`, and a 304 that was caused by a date or by `*`.',
 ]
 
 function errorTable(): string {

@@ -22,17 +22,20 @@ const RETRIES = [
   'An idempotency key that is reused with another value, content type, metadata or amount gets 422 `idempotency-mismatch`.',
   'An atomic retry gets its result even if its expiry has passed. A first attempt can get `retry-too-old` too, if nodes have delayed it for over a second, resent it or were paused.',
   'If the attempts of an increment reach two sides of a network partition, only one counts when the sides meet, unless either has forgotten its own. An add to a set or map that is retried on the other side counts as a concurrent add.',
-  'A key stores the results that it remembers, and every write rewrites them. In an atomic bucket each takes 26 bytes, up to 104 KiB in all. In a counter each takes 18 bytes, up to 41 KiB, and in a set or map 20 bytes. A DELETE can double a counter’s size.',
-  'The Node client’s results are larger: 52 bytes and up to 208 KiB in an atomic bucket, and 32 bytes and up to 75 KiB in a counter. But it numbers its idempotency keys, and says which results it has received. A key forgets those, and answers a late copy with `retry-too-old`. For each recent client, an atomic key therefore keeps one result besides those in flight, and a counter about ten.',
-  'A counter forgets none in that way if it has an expiry, or while a member is away or the ring is changing, because every member must confirm that no second attempt exists.',
+]
+
+const REMEMBERED_RESULTS = [
+  'A key stores the result of each write that has an idempotency key, and every write rewrites them all. In an atomic bucket each takes 26 bytes, up to 104 KiB in all. In a counter each takes 18 bytes, up to 41 KiB in all. In a set or map each takes 20 bytes. A DELETE can double a counter’s size.',
+  'The results of the Node client’s writes are larger. In an atomic bucket each takes 52 bytes, up to 208 KiB in all, and in a counter 32 bytes, up to 75 KiB in all. But the client numbers its idempotency keys, and says which results it has received. A key forgets those, and answers a late copy with `retry-too-old`. For each recent client, an atomic key therefore keeps one result besides those in flight, and a counter about ten.',
+  'A counter keeps even the results that the client has received if it has an expiry, or while a member is away or the ring is changing, because every member must confirm that no second attempt exists.',
   'A deleted or expired atomic key is purged once it remembers no result and all its primary replicas are up. That costs as much as one or two writes.',
 ]
 
 const FIRST_WRITES = [
-  'These rules apply if the node’s `--new-buckets` is not `siblings`. That setting does not apply to `PUT /v1/buckets/{bucket}`, to the Redis port, to a bucket whose mode is reserved for it, to the bucket `quorate-mirror`, or to the console’s `playground` under `--dev`.',
+  'These rules apply if the node’s `--new-buckets` is not `siblings`. That setting does not apply to `PUT /v1/buckets/{bucket}`, whose default mode stays `siblings`. Nor does it apply to the Redis port, to a bucket whose mode is reserved for that port, to the bucket `quorate-mirror`, or to the console’s `playground` under `--dev`.',
   'A first write needs a quorum for every key, as any creation does, and otherwise gets 503 `members-unreachable`. Later writes cost nothing extra.',
   'A write that the new mode refuses, such as an increment under `lww`, creates nothing. Reads create nothing either, so a transaction that only reads gets 409 until the bucket exists.',
-  'A write that expects the new mode with `Quorate-Expect-Conflict` creates the bucket, unless the bucket was deleted.',
+  'Under `lww` or `atomic`, a write that expects that mode with `Quorate-Expect-Conflict` creates the bucket, unless the bucket was deleted.',
   'An unconfigured bucket that already has keys becomes configured as `siblings`.',
   'Once the cluster has 10,000 configured buckets, every value of the setting acts like `refuse`.',
 ]
@@ -68,8 +71,8 @@ const SNAPSHOT_READS = [
 const SNAPSHOTS = [
   'A snapshot needs a majority of complete primary replicas of every key. Those members withhold their replies for its buckets for about two round trips, and for at most 250 ms if something fails.',
   'If none can be taken, the response is 503 `no-snapshot`, with the `members` that prevent it. Its `obstacle` is `members-unreachable`, `too-slow`, `rebuilding`, `membership-change`, `bucket-change`, `too-many`, `too-frequent` or `upgrade-required`.',
-  'Requests are queued, and a member holds only a limited number of snapshots.',
-  'Each member that holds a snapshot keeps the earlier state of every key that changes, which takes the size of its value and about 500 bytes more. That memory has one limit for all snapshots together.',
+  'Requests are queued, and a member holds at most 512 snapshots.',
+  'Each member that holds a snapshot keeps the earlier state of every key that changes, which takes the size of its value and about 500 bytes more. `--snapshot-bytes-max` limits that memory for all snapshots together.',
 ]
 
 const PREFIX_DELETIONS = [
@@ -86,7 +89,7 @@ const BATCHES = [
   'As in headers, `contentType` and `meta` are trimmed, and the names of `meta` are stored in lower case. A condition has at most 1024 characters.',
   'The header `Quorate-Context: latest` applies only to the writes, and `Quorate-Meta-*` is merged with `meta`. `Content-Type` and `Content-Encoding` describe the batch itself.',
   'Consecutive equal reads of a key share one read. If another caller holds a lease, a lease read gets `retryAfter`.',
-  'With `combines`, an atomic increment fails beyond ±2^62, and a map takes no fields with less than 32 KiB of room. That keeps each of the combined writes within the limits.',
+  'With `combines`, one operation stands for up to 256 writes. To keep each of them within the limits, an atomic increment then fails beyond ±2^62, and a map with less than 32 KiB of room takes no fields.',
 ]
 
 const MESSAGEPACK = [
@@ -151,7 +154,7 @@ const SETTINGS = [
 const DROPS = [
   'The header `Quorate-Generation` of the bucket rises after a clear or deletion. If both run at the same time, the bucket ends up deleted.',
   'After 503 `members-unreachable` with the outcome `unknown`, the keys may have been dropped. The `members` that it names learn the result when they return.',
-  'A write in flight is dropped with the other keys, or fails with 503. After a deletion, a later write starts a new bucket, unless it expects another mode.',
+  'A write that is in flight is dropped with the bucket’s keys, or fails with 503. After a deletion, a later write starts a new bucket, unless it expects another mode.',
   'Idempotency keys are dropped too, so a retry is applied again.',
   'A repeated request also drops what was written in between.',
 ]
@@ -163,7 +166,7 @@ const ABSENT_MEMBERS = [
 ]
 
 const TRANSACTIONS = [
-  'Every operation may have `ifMatch`, or `ifNoneMatch` with `*`. The result of a `check` is 204, with the key’s `etag` if it has a value.',
+  'Every operation may have `ifMatch`, or `ifNoneMatch` with `*`. It cannot have `bucket` or a lease. The result of a `check` is 204, with the key’s `etag` if it has a value.',
   'The idempotency key, the retry age, the timeout and `explain` are options of the whole request. A transaction of only `get` and `check` needs only the `read` scope, and ignores `Idempotency-Key`.',
   'The idempotency key is stored with the transaction’s first key in sort order. If you reuse it for other operations, you get 422 only when they have the same first key.',
   'The retry of a transaction whose operation has failed gets the same problem, with `"replayed": true`.',
@@ -207,19 +210,21 @@ const FEED: Sections = {
   'Event streams': [...STREAMS, ...FEED_IDS],
   'What a feed costs': FEED_COSTS,
 }
+const RETRYING: Sections = { Retries: RETRIES, 'What idempotency keys cost': REMEMBERED_RESULTS }
 const DROPPING: Sections = { [RARE]: DROPS, 'With members absent': ABSENT_MEMBERS }
 
 const BY_OPERATION: Readonly<Record<string, Sections>> = {
   getKey: { [RARE]: READS, 'With a lease': LEASE_READS, 'In a cache': CACHE_READS },
   putKey: {
     [RARE]: WRITES,
-    Retries: RETRIES,
+    ...RETRYING,
     'The first write to a bucket': FIRST_WRITES,
     'With a lease token': LEASE_WRITES,
     'In a cache': CACHE_WRITES,
   },
-  incrementKey: { Retries: RETRIES },
-  updateKey: { Retries: RETRIES },
+  deleteKey: { 'With a lease token': LEASE_WRITES },
+  incrementKey: RETRYING,
+  updateKey: RETRYING,
   listKeys: {
     'With values': LISTED_VALUES,
     'As JSON Lines': LISTED_LINES,
