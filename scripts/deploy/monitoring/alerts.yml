@@ -320,7 +320,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its memory'
           do: 'Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.'
-          manual: docs/operations/production.md#resource-limits
+          manual: docs/operations/production.md#full-memory
       # The fuller of the budget and the file system. Other members and programs may share the file system, so its own size counts.
       - record: quorate:disk_used:ratio
         expr: >-
@@ -336,7 +336,7 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its disk'
           do: 'Add a node or free disk space on that host.'
-          manual: docs/operations/production.md#resource-limits
+          manual: docs/operations/production.md#a-full-disk
       - alert: QuorateDataLost
         expr: >-
           max(quorate_unaccepted_losses) > 0
@@ -438,7 +438,7 @@ groups:
         annotations:
           summary: '{{ $value }} partitions have several replicas on one host'
           do: 'Run quorate cluster. Its warning says whether hosts or zones are missing.'
-          manual: docs/operations/production.md#using-every-core
+          manual: docs/operations/production.md#replicas-and-hosts
       - alert: QuorateHistoryNearLimit
         expr: >-
           max by (limit) (quorate_history_used / quorate_history_max) >= 0.8

@@ -352,7 +352,7 @@ tests:
             exp_annotations:
               summary: host-2 has used 90% of its memory
               do: Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.
-              manual: docs/operations/production.md#resource-limits
+              manual: docs/operations/production.md#full-memory
       - alertname: QuorateValuesUnreadable
         eval_time: 65m
         exp_alerts:
@@ -425,12 +425,12 @@ tests:
             exp_annotations:
               summary: host-1 has used 90% of its memory
               do: Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.
-              manual: docs/operations/production.md#resource-limits
+              manual: docs/operations/production.md#full-memory
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
             exp_annotations:
               summary: host-3 has used 95% of its memory
               do: Add a node, raise the memory budget of all nodes, or let the values of more buckets move to disk. Only large values can use memory beyond 16 GiB.
-              manual: docs/operations/production.md#resource-limits
+              manual: docs/operations/production.md#full-memory
       - alertname: QuorateHintsFilling
         eval_time: 20m
         exp_alerts:
@@ -446,12 +446,12 @@ tests:
             exp_annotations:
               summary: host-1 has used 97% of its disk
               do: &capacity Add a node or free disk space on that host.
-              manual: docs/operations/production.md#resource-limits
+              manual: docs/operations/production.md#a-full-disk
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
             exp_annotations:
               summary: host-3 has used 95% of its disk
               do: *capacity
-              manual: docs/operations/production.md#resource-limits
+              manual: docs/operations/production.md#a-full-disk
 
   - name: a loss is found, and accepted later
     interval: 1m
@@ -482,7 +482,7 @@ tests:
             exp_annotations:
               summary: 12 partitions have several replicas on one host
               do: Run quorate cluster. Its warning says whether hosts or zones are missing.
-              manual: docs/operations/production.md#using-every-core
+              manual: docs/operations/production.md#replicas-and-hosts
 
   - name: one clock is 300 ms off and another 200 ms
     interval: 1m
