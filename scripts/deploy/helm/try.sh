@@ -26,7 +26,7 @@ section() {
 # The client of the Swarm walk, in a pod that meets the same security level. It reads every write back when it is told to stop.
 start_writing() {
   kubectl create configmap load --from-file "$root/scripts/deploy/swarm/load.ts"
-  kubectl create secret generic load --from-literal "QUORATE_TOKEN=$(cat app.token)" --from-file QUORATE_TLS_CA=ca.crt
+  kubectl create secret generic load --from-literal "QUORATE_TOKEN=$(cat app.token)" --from-file QUORATE_TLS_CA=ca.pem
   kubectl create -f - <<POD
 apiVersion: v1
 kind: Pod

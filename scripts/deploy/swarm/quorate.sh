@@ -9,7 +9,8 @@
 
 [ -n "${BASH_VERSION-}" ] || { echo 'These functions need Bash. Run "bash", and source this file there.' >&2; return 1; }
 
-: "${QUORATE_STACK_FILE:=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)/stack.yml}"
+_quorate_folder=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+: "${QUORATE_STACK_FILE:=$_quorate_folder/stack.yml}"
 
 # retry COMMAND…: runs a docker command that changes a service or a node, up to 10 times while Swarm answers "update out of sequence".
 # Swarm gives that answer, and changes nothing, when the object changed between the client's read and its write. No other failure is
@@ -48,16 +49,9 @@ token() {
 }
 
 # certificate [NAME…]: issues the nodes' certificate for `quorate` and any further host names, valid for a year. The first call also
-# creates the authority, ca.pem, that clients trust.
+# creates the authority, ca.pem, that clients trust. To use your own authority, supply ca.pem, with cert.pem and key.pem for `quorate`.
 certificate() (
-  local names=DNS:quorate name key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -pkeyopt ec_param_enc:named_curve -nodes)
-  for name; do names+=,DNS:$name; done
-  umask 077
-  cd "${QUORATE_CREDENTIALS:?export it first}" || return
-  [[ -e ca.pem ]] || openssl req -x509 "${key[@]}" -days 3650 -subj '/CN=Quorate CA' -addext keyUsage=critical,keyCertSign \
-    -keyout ca-key.pem -out ca.pem || return
-  openssl req -x509 "${key[@]}" -days 365 -subj /CN=quorate -CA ca.pem -CAkey ca-key.pem -addext "subjectAltName=$names" \
-    -addext basicConstraints=CA:FALSE -keyout key.pem -out cert.pem
+  cd "${QUORATE_CREDENTIALS:?export it first}" && bash "$_quorate_folder/../certificate.sh" quorate "$@"
 )
 
 # deploy ZONE [OPTION…]: creates or updates the stack of one zone, without waiting. The options go to `docker stack deploy`.
@@ -79,7 +73,9 @@ settled() {
   ready
 }
 
-# ready: waits until no data is moving and every member passes its readiness checks, so that the next node may be stopped.
+# ready: waits until no data is moving and every member passes its readiness checks, so that the next node may be stopped. A dead
+# member makes it wait forever, so replace or remove that one. The image's health check cannot ask for a quorum instead, because Swarm
+# hides an unhealthy node from its peers.
 ready() {
   local cluster code
   while :; do

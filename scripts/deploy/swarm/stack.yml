@@ -40,11 +40,14 @@ services:
       QUORATE_REMOVE_AFTER:
       QUORATE_HOSTS_MIN:
       QUORATE_NEW_BUCKETS:
-      # The members on each host. They share the volume, the client ports and the memory budget.
+      # The members on each host. They share the volume, the client ports and the memory budget. Prometheus must then scrape each
+      # member's own port: in prometheus-secure.yml, replace the DNS entry for 7480 by one each for 7483, 7484, 7486 and so on.
       QUORATE_PROCESSES:
     secrets: [quorate, auth, tls-cert, tls-key]
     volumes:
       - data:/data
+    # No port is published. For outside clients, add `ports: [{ target: 7480, published: 7480, mode: host }]`, and pass the name that
+    # they use to `certificate`.
     networks:
       quorate:
         aliases: [quorate]
@@ -66,6 +69,7 @@ services:
       resources:
         limits:
           # Above QUORATE_MEMORY_BYTES_MAX, so that the node refuses writes before the kernel kills it. Health checks need memory too.
+          # Keep it at least 1 GiB above that budget, and 1 GiB below the host's memory.
           memory: ${QUORATE_MEMORY_LIMIT:-5500M}
       restart_policy:
         # Restart after a clean exit too: a host that shuts down stops its node cleanly.
@@ -92,6 +96,8 @@ networks:
     external: true
 
 secrets:
+  # For each step of a rotation, create another secret and add its name here, as in `name: quorate-2`.
+  # `docker exec <container> cat /run/secrets/quorate` shows the current value.
   quorate:
     external: true
   # Secrets are immutable, so `deploy` creates one for each version of these files and passes its name.

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Stands in for systemctl on the machines of machine.ts, which have no systemd. It starts a service as systemd would: with the unit's
-# User, EnvironmentFile, StateDirectory, ExecStartPre and ExecStart, and nothing of the caller's environment.
+# User, EnvironmentFile, StateDirectory and ExecStart, and nothing of the caller's environment.
 # A timer is enabled but never fires.
 set -eu
 
@@ -8,15 +8,13 @@ setting() { sed -n "s/^$1=//p" "/etc/systemd/system/$unit"; }
 
 start() {
   [[ $unit == *.service ]] || return 0
-  local user command before as_user variables=()
+  local user command as_user variables=()
   user=$(setting User)
   [[ -z $(setting EnvironmentFile) ]] || mapfile -t variables <"$(setting EnvironmentFile)"
   [[ -z $(setting StateDirectory) ]] || install -d -o "$user" -m "$(setting StateDirectoryMode)" "/var/lib/$(setting StateDirectory)"
   # In a unit, `$$` and `%%` stand for `$` and `%`.
   eval "command=($(setting ExecStart | sed 's/\$\$/$/g; s/%%/%/g'))"
   as_user=(setpriv --reuid "$user" --regid "$user" --clear-groups env -i -C / PATH="$PATH" TMPDIR=/var/tmp "${variables[@]}")
-  read -ra before <<<"$(setting ExecStartPre)"
-  ((${#before[@]} == 0)) || "${as_user[@]}" "${before[@]}"
   command=("${as_user[@]}" "${command[@]}")
   if [[ $(setting Type) == oneshot ]]; then
     "${command[@]}"

@@ -27,6 +27,21 @@ const TUTORIAL = page('docs/guides/tutorial.md')
 const README_AND_TUTORIAL = README + TUTORIAL
 const hasZsh = spawnSync('zsh', ['--version']).status === 0
 
+/** Turns a recipe into a page: its comments are the prose, and the lines that begin with `#>` are the output. */
+function pageOfRecipe(script: string): string {
+  const parts = script.match(/(?:^#>.*\n)+|(?:^#(?!>).*\n)+|(?:^[^#\n].*\n+)+/gm) ?? []
+  return parts
+    .map((part) => {
+      if (part.startsWith('#>')) return block('text', part.replaceAll(/^#> ?/gm, '').trimEnd())
+      return part.startsWith('#') ? `${part.replaceAll(/^# ?/gm, '')}\n` : block('bash', part.trimEnd())
+    })
+    .join('')
+}
+
+const RECIPES = readdirSync(join(ROOT, 'examples/recipes'))
+  .map((file) => pageOfRecipe(page(`examples/recipes/${file}`)))
+  .join('')
+
 const THE_END = block('bash', ': the end')
 const atTheEnd =
   (work: (url: string) => Promise<void>) =>
@@ -76,7 +91,7 @@ describe('the examples in the manual', () => {
   })
 
   it('start three nodes by hand, as the help of start does', { timeout: 240_000 }, async () => {
-    const section = /^## Three nodes by hand[^]*?^## /m.exec(page('docs/operations/running.md'))?.[0] ?? ''
+    const section = /^## Three nodes by hand[^]*?^## /m.exec(page('docs/operations/production.md'))?.[0] ?? ''
     const help = spawnSync(process.execPath, [MAIN, 'start', '--help'], { encoding: 'utf8' }).stdout
     const flagsIn = (text: string) =>
       text
@@ -124,7 +139,7 @@ describe('the examples in the manual', () => {
 
   it.for([
     ['the capacity guide', page('docs/operations/capacity.md'), 1],
-    ...(IS_RELEASE ? [['the recipes', page('docs/operations/recipes.md'), 15] as const] : []),
+    ...(IS_RELEASE ? [['the recipes', RECIPES, 25] as const] : []),
     ['the example of leases', page('examples/leases.md'), 10],
   ] as const)('print what is shown in %s', { timeout: 240_000 }, async ([, markdown, stepsMin]) => {
     expect(await play(markdown)).toBeGreaterThanOrEqual(stepsMin)

@@ -1,12 +1,12 @@
-// The shell function `admin` of the Kubernetes page, with a kubectl that runs the pod's command here.
+// The shell function `admin` of scripts/deploy/helm/quorate.sh, with a kubectl that runs the pod's command here.
 
 import { execFileSync } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 
-const PAGE = readFileSync(new URL('../../../docs/operations/kubernetes.md', import.meta.url), 'utf8')
+const FUNCTIONS = join(import.meta.dirname, '../../../scripts/deploy/helm/quorate.sh')
 
 test.each([
   ['put b k', 'secret <input> '],
@@ -20,7 +20,7 @@ test.each([
   writeFileSync(join(cwd, 'node'), '#!/bin/sh\nprintf "%s <%s> " "$QUORATE_TOKEN" "$(cat)"', { mode: 0o755 })
   const script = `set -eo pipefail
     kubectl() { PATH="$PWD:$PATH" "\${@:5}"; }
-    ${/^admin\(\).*?^\}/ms.exec(PAGE)?.[0]}
+    source '${FUNCTIONS}'
     admin ${line}
     cat`
   expect(execFileSync('bash', ['-c', script], { cwd, input: 'input', encoding: 'utf8' })).toBe(expected)

@@ -126,6 +126,7 @@ if (IS_RELEASE)
       const section = page.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
       const blocks = [...section.matchAll(/```sh\n([^`]+)/g)].map(([, commands]) => commands)
       const tools = `
+      source '${join(import.meta.dirname, '../../../scripts/deploy/helm/quorate.sh')}'
       admin() { :; }
       openssl() { echo "random-text-of-process-$BASHPID"; }
       kubectl() { if [[ $1 == create ]]; then mkdir "$4" && cat "\${6#*=}" >"$4/\${6%=*}"; fi; }

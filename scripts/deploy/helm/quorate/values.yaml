@@ -34,10 +34,12 @@ redis:
   # Also answers as a Redis Sentinel on port 26379.
   sentinel: true
 
-# Listens on IPv6 as well as IPv4. Set it if the pods' first or only address is an IPv6 address.
+# Listens on IPv6 as well as IPv4. Set it if the pods' first or only address is an IPv6 address. The Services use the first
+# address family of the Kubernetes cluster.
 ipv6: false
 
-# Further settings as environment variables, such as QUORATE_RESP_DATABASES: 0=cache,1=locks. The pods' grace period follows QUORATE_DRAIN_MS.
+# Further settings as environment variables, such as QUORATE_RESP_DATABASES: 0=cache,1=locks. The pods' grace period is 20 seconds
+# longer than QUORATE_DRAIN_MS.
 settings: {}
 
 # Kubernetes does not let an upgrade change these.

@@ -1,0 +1,26 @@
+#!/usr/bin/env bash
+# Restores the newest backup of quorate-backup.sh into a scratch node on port 9480, prints one key from it, and removes the node again.
+#
+#   try-restore.sh BUCKET KEY
+#
+# The scratch node holds all of the data and asks for no token, so use a spare machine once the data is large or sensitive.
+set -eu
+bucket=${1:?name a bucket and a key} key=${2:?name a bucket and a key}
+url=http://127.0.0.1:9480
+
+newest=$(ls -t /var/backups/quorate/*/*.backup | head -1) base=()
+[[ -n $newest ]] || { echo 'There is no backup in /var/backups/quorate. Run "systemctl start quorate-backup".' >&2 && exit 1; }
+[[ $newest == *full.backup ]] || base=(--base "${newest%/*}/full.backup")
+
+scratch=$(mktemp -d -p /var/tmp)
+quorate start --data "$scratch/data" --port 9480 --peer-port 9481 >"$scratch/stdout" &
+node=$!
+trap 'kill $node 2>/dev/null || :; wait $node || :; rm -r "$scratch"' EXIT
+# Only the node's own line proves that the port is not another node's, which the restore would write to.
+until grep -qs '^ready ' "$scratch/stdout"; do
+  kill -0 $node 2>/dev/null || { echo 'The scratch node did not start. Its log above says why.' >&2 && exit 1; }
+  sleep 1
+done
+
+quorate restore "$newest" "${base[@]}" --url $url
+quorate get "$bucket" "$key" --url $url
