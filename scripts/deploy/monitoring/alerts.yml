@@ -241,7 +241,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Prometheus cannot scrape any Quorate node'
-          do: 'Check that the nodes run (docker service ps) and read the log of one.'
+          do: 'Check that the nodes run, and read the log of one. If they do, the Targets page of Prometheus says why the scrape fails.'
           manual: docs/operations/monitoring.md#prometheus-and-grafana
       - alert: QuorateSeveralMembersAway
         # The processes of one node (db1, db1.p2, …) count once, because they hold different partitions.
@@ -260,7 +260,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.peer }} is unreachable from every node'
-          do: 'Restart it with its volume. If the volume is lost, start it empty and it rebuilds. Remove it only if the host will not return.'
+          do: 'Restart it with its volume. If the volume is lost, start it empty with --join, and it rebuilds. Remove it only if the host will not return.'
           manual: docs/operations/failures.md#a-dead-member
       - alert: QuorateMemberRestarting
         # Reachability misses short outages and start times miss short-lived processes, so both are used. Rotating the secret takes three
@@ -281,7 +281,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.peer }} is reachable from some nodes but not from others'
-          do: 'Look for a network partition or a firewall that blocks port 7481.'
+          do: 'Look for a network partition or a firewall that blocks a peer port (7481 by default).'
           manual: docs/operations/failures.md#a-broken-network
       - alert: QuorateMemberSlow
         # A long stall closes the links, which interrupts the series, so the rule averages over time.
@@ -300,7 +300,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.node }} is running but not ready'
-          do: 'Read the reason at http://{{ $labels.instance }}/readyz.'
+          do: 'Read the reason at {{ $labels.instance }}/readyz.'
           manual: docs/operations/monitoring.md#readiness
       - alert: QuorateStorageFull
         expr: >-
@@ -416,7 +416,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.node }} has had no anti-entropy sync with some member for {{ $value | humanizeDuration }}'
-          do: 'Run quorate repair --url http://{{ $labels.instance }} to see what fails.'
+          do: 'Run quorate repair --url {{ $labels.instance }} to see what fails.'
           manual: docs/reference/cli.md#repair
       - alert: QuorateFillingStuck
         # A partition counts until it is synced with all its replicas, so for most of a rebuild only the key count shows progress.

@@ -195,7 +195,7 @@ tests:
           - exp_labels: { severity: ticket, peer: b }
             exp_annotations:
               summary: b is unreachable from every node
-              do: Restart it with its volume. If the volume is lost, start it empty and it rebuilds. Remove it only if the host will not return.
+              do: Restart it with its volume. If the volume is lost, start it empty with --join, and it rebuilds. Remove it only if the host will not return.
               manual: docs/operations/failures.md#a-dead-member
       - { alertname: QuorateSeveralMembersAway, eval_time: 20m }
       - alertname: QuorateSeveralMembersAway
@@ -317,7 +317,7 @@ tests:
           - exp_labels: { severity: ticket, instance: a, node: host-1 }
             exp_annotations:
               summary: host-1 has had no anti-entropy sync with some member for 50m 0s
-              do: Run quorate repair --url http://a to see what fails.
+              do: Run quorate repair --url a to see what fails.
               manual: docs/reference/cli.md#repair
 
   - name: a moves values to disk and is healthy, and b has nothing left to move and a failing disk
