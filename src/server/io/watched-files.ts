@@ -11,6 +11,7 @@ import { messageOf, QuorateError } from '../../errors.ts'
 import { open } from './open-file.ts'
 import { reasonOf } from './system-error.ts'
 
+/** The limit for the auth file, the certificate and its key. A node reads them twice a second, each as a whole. */
 export const WATCHED_FILE_BYTES_MAX: number = 4 * 2 ** 20
 /** The time between polls. A change takes two polls, and so applies within a second. */
 const POLL_MS = 500

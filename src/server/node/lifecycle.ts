@@ -82,7 +82,8 @@ export class NodeLifecycle implements LifecycleState {
 
   /**
    * Calls `listener`, possibly several times, once this member is leaving the cluster and another process of its node
-   * is not. The node must have started.
+   * is not. The node must have started. No call reports a leave that is undone, so a member that stays after its cutover
+   * leaves the shared ports to the other processes until it restarts.
    */
   onLeavingSiblings(listener: () => void): void {
     const { name } = this.#options
@@ -331,7 +332,8 @@ export class NodeLifecycle implements LifecycleState {
 
   /**
    * Rewrites the files that are missing from the data directory, while their data is still in memory. If that is not
-   * possible, the node stops with a failure.
+   * possible, the node stops with a failure. A stop waits for this beyond `--drain-ms`, except under `--processes`, whose
+   * supervisor kills a member that is late.
    */
   async #settleFiles(missingFiles: MissingFiles): Promise<void> {
     const obstacle = await missingFiles.settle()
