@@ -1,5 +1,5 @@
 // Follows docs/operations/production.md on three imitated machines, and then kills one of them under load. Every shell
-// block of the page is run, except those under "Install", which download software; scripts/ci/installers installs
+// block of that setup is run, except those under "Install", which download software; scripts/ci/installers installs
 // the package. The tests build on each other. They are skipped with a reason if namespaces are unavailable.
 
 import { spawnSync } from 'node:child_process'
@@ -91,7 +91,8 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
 
   test('has no commands under a heading that these tests leave out', () => {
     const headings = ['Install', 'Create the credentials', 'Start the cluster', 'Monitor it', 'Back it up']
-    expect([...new Set(BLOCKS.map(({ heading }) => heading))]).toEqual(headings)
+    // walk.test.ts runs the last section.
+    expect([...new Set(BLOCKS.map(({ heading }) => heading))]).toEqual([...headings, 'Three nodes by hand'])
   })
 
   test('forms a cluster of three hosts with two members each, which needs tokens and TLS', async () => {
