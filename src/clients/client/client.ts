@@ -226,12 +226,12 @@ class ClusterClient implements Client {
         call.throwIfStopped()
         const cancel = new AbortController()
         call.onStop = () => cancel.abort()
-        call.noteAwaited(endpoint)
+        call.awaited = endpoint
         call.setDoubt(isWrite)
         const response = await endpoint.send(request, call.timeoutMs, cancel.signal)
         if (response.ok) return responseOf(endpoint.url, response, options)
         call.throwIfStopped()
-        call.noteAwaited(null)
+        call.awaited = null
         call.setDoubt(isWrite && response.outcome === 'unknown')
         if (lacksToken(response)) throw call.refused(response)
         endpoint.failed(response)

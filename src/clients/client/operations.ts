@@ -144,6 +144,10 @@ export function isLinearizable({ receipt }: Success): boolean {
   return receipt.guarantee === 'linearizable'
 }
 
+export function isFaultOfAddress({ fault }: Failure): boolean {
+  return fault === 'node' || fault === 'busy'
+}
+
 export function isRecord(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -137,7 +137,7 @@ export class RetryingClient {
     const { fences } = this.#deps
     const sentAt = time.now
     const delayMs = delaysMs[this.attempts++]
-    const fence = attempts.fenced?.begin(fences.place(sentAt, { timeoutMs, waitMsMax: CALL_MS / 2, delayMs: 0 }))
+    const fence = attempts.fenced?.begin(fences.place(sentAt, 0, timeoutMs, CALL_MS))
     attempts.onSent(sentAt)
     if (delayMs === undefined && isCutOff) return attempts.onFailure(host, FORBIDDEN, sentAt)
 

@@ -160,7 +160,9 @@ test.each<[string, object, (bucket: Bucket<unknown>, key: string) => Promise<unk
     rounds++
     send.mockClear()
     await Promise.all(fresh.map((key) => call(db.bucket(name), key)))
-    const sentTo = fresh.map((key) => new Set(send.mock.calls.flatMap(([to, , op]) => (op.key === key ? to.name : []))))
+    const sentTo = fresh.map(
+      (key) => new Set(send.mock.calls.flatMap(([to, { operation }]) => (operation.key === key ? to.name : []))),
+    )
     expect(sentTo).toEqual((await firstPrimaries(db, name, fresh)).map((primary) => new Set([primary])))
   }, patiently)
 })

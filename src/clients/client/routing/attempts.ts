@@ -12,7 +12,7 @@
 
 import type { Outcome } from '../errors/errors.ts'
 import type { FencedWrite } from './fences.ts'
-import { type Failure, NOT_SENT } from '../operations.ts'
+import { type Failure, isFaultOfAddress, NOT_SENT } from '../operations.ts'
 import { showsOutage } from './outage.ts'
 import type { WriteGuard } from './write-guard.ts'
 
@@ -239,10 +239,6 @@ export function backoffMs(waits: number, leftMs: number, retryAfterMs: number, j
   if (roomMs < BACKOFF_MS_MIN || retryAfterMs >= roomMs) return null
   const ms = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** waits, roomMs / 2)
   return Math.max(ms * (0.5 + jitter / 2), retryAfterMs)
-}
-
-export function isFaultOfAddress({ fault }: Failure): boolean {
-  return fault === 'node' || fault === 'busy'
 }
 
 /** The node's time if it has refused the attempt as too late, and otherwise null. */

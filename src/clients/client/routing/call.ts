@@ -5,7 +5,6 @@
 
 import { AsyncResource } from 'node:async_hooks'
 import { onAbort } from '../abort.ts'
-import type { Attempts } from './attempts.ts'
 import type { Endpoint } from './endpoint.ts'
 import {
   AbortError,
@@ -13,6 +12,7 @@ import {
   AuthError,
   type ErrorDetails,
   errorClassOf,
+  type Outcome,
   type QuorateError,
   TimeoutError,
   UnavailableError,
@@ -25,9 +25,6 @@ import type { Topology } from './topology.ts'
 
 /** Ends the message of a write that had no effect. The nodes of all releases use the same words. */
 export const NOTHING_WRITTEN = '; nothing was written'
-
-const NO_DOUBT = { isInDoubt: false, outcome: 'not-applied' } as const
-const DOUBT = { isInDoubt: true, outcome: 'unknown' } as const
 
 export interface CallSpec {
   /** Names the call in error messages. */
@@ -52,12 +49,13 @@ export class Call {
   carrier: Call | null = null
   /** Interrupts what the call is waiting for when it stops. */
   onStop: ((error: QuorateError) => void) | null = null
+  /** The latest write of this call (`attempts.ts`), whose outcome is that of the call. */
+  write: { readonly isInDoubt: boolean; readonly outcome: Outcome } | null = null
+  /** The address of the open attempt, for the call's error. */
+  awaited: Endpoint | null = null
   readonly #caller = new AsyncResource('QuorateCall')
   readonly #spec: CallSpec
   readonly #topology: Topology
-  /** The latest write of this call. */
-  #write: Pick<Attempts<Endpoint, unknown>, 'isInDoubt' | 'outcome'> = NO_DOUBT
-  #awaited: Endpoint | null = null
   #failures: Map<Endpoint, Failure> | null = null
   #lastAnswer: Failure | null = null
   #reject: (error: unknown) => void = () => {}
@@ -72,17 +70,12 @@ export class Call {
 
   /** Whether a write of this call may have been applied, apart from an attempt that is still awaited. */
   get isInDoubt(): boolean {
-    return this.#write.isInDoubt
-  }
-
-  /** Makes the call's outcome that of this write. */
-  follow(write: Attempts<Endpoint, unknown>): void {
-    this.#write = write
+    return this.write?.isInDoubt === true
   }
 
   /** Between requests, records whether the call has had an effect that no attempt shows, as in a group. */
   setDoubt(isInDoubt: boolean): void {
-    this.#write = isInDoubt ? DOUBT : NO_DOUBT
+    this.write = isInDoubt ? { isInDoubt, outcome: 'unknown' } : null
   }
 
   /** A call with the same name and deadline, which only `abort` stops. */
@@ -95,32 +88,19 @@ export class Call {
     return this.#caller.runInAsyncScope(work)
   }
 
-  /**
-   * Runs `work` under the call's timeout and signal. The timer also keeps the process alive while the call is in
-   * progress.
-   */
+  /** Runs `work` under the call's timeout and signal. The timer also keeps the process alive meanwhile. */
   run<T>(work: (call: Call) => Promise<T>, onEnd: () => void): Promise<T> {
     const { signal } = this.#spec
+    const timer = setTimeout(() => this.#stop(this.timedOut()), this.timeoutMs)
+    const stopListening = signal && onAbort(signal, () => this.abort())
     return new Promise<T>((resolve, reject) => {
-      const timer = setTimeout(() => this.#stop(this.timedOut()), this.timeoutMs)
-      const stopListening = signal && onAbort(signal, () => this.abort())
-      let hasEnded = false
-      const end = (): void => {
-        if (hasEnded) return
-        hasEnded = true
-        clearTimeout(timer)
-        stopListening?.()
-        onEnd()
-      }
-      this.#reject = (error) => {
-        end()
-        reject(error)
-      }
-      if (signal?.aborted === true) return this.abort()
-      work(this).then((value) => {
-        end()
-        resolve(value)
-      }, this.#reject)
+      this.#reject = reject
+      if (signal?.aborted === true) this.abort()
+      else work(this).then(resolve, reject)
+    }).finally(() => {
+      clearTimeout(timer)
+      stopListening?.()
+      onEnd()
     })
   }
 
@@ -141,21 +121,14 @@ export class Call {
 
   /** Waits for `ms`, or until one of `events` resolves or the call stops. */
   async pause(ms: number, events: readonly Promise<unknown>[] = []): Promise<void> {
-    await new Promise<void>((resolve) => {
-      const wake = (): void => {
-        clearTimeout(timer)
-        resolve()
-      }
-      const timer = setTimeout(wake, ms)
+    let timer: NodeJS.Timeout | undefined
+    await new Promise<unknown>((wake) => {
+      timer = setTimeout(() => wake(null), ms)
       this.onStop = wake
       for (const event of events) void event.then(wake)
     })
+    clearTimeout(timer)
     this.onStop = null
-  }
-
-  /** Records the address of the open attempt, or null, for the call's error. */
-  noteAwaited(endpoint: Endpoint | null): void {
-    this.#awaited = endpoint
   }
 
   /** A node's answer says more than the silence of a later attempt, so a timeout does not replace it. */
@@ -178,37 +151,36 @@ export class Call {
   /** The error for a call that gives up before its deadline. It takes the code of the last node's answer. */
   exhausted(): QuorateError {
     const { code = 'unavailable', status, problem } = this.#lastAnswer ?? {}
-    const details = this.#details()
-    const limit = this.failsFast ? '' : ` within ${this.timeoutMs} ms`
-    const text = `${this.#spec.describe()} failed on every node${limit}${this.#outcomeText()}`
-    return new UnavailableError(code, text + this.#listed(details.attempts), { ...details, status, problem })
+    const text = this.#report(`failed on every node${this.failsFast ? '' : ` within ${this.timeoutMs} ms`}`)
+    return new UnavailableError(code, text, { ...this.#details(), status, problem })
   }
 
   timedOut(): QuorateError {
-    const details = this.#details()
-    const text = `${this.#spec.describe()} timed out after ${this.timeoutMs} ms${this.#outcomeText()}`
-    return new TimeoutError('timeout', text + this.#listed(details.attempts), details)
+    return new TimeoutError('timeout', this.#report(`timed out after ${this.timeoutMs} ms`), this.#details())
   }
 
-  #listed(attempts: readonly Attempt[]): string {
-    if (this.#topology.tokens?.isAwaited === true) return `; ${TOKEN_IS_LATE}`
-    if (attempts.length === 0) return ''
+  /** A message that says what has happened, and what each address has answered. */
+  #report(event: string): string {
+    const text = `${this.#spec.describe()} ${event}${this.#outcomeText()}`
+    const { attempts } = this.#details()
+    if (this.#topology.tokens?.isAwaited === true) return `${text}; ${TOKEN_IS_LATE}`
+    if (attempts.length === 0) return text
     const lines = attempts.map(({ url, node, message }) => `\n  ${url}${node === null ? '' : ` (${node})`}: ${message}`)
     const advice = noClusterAdvice(this.#topology.endpoints)
-    return `. Tried:${lines.join('')}${advice === null ? '' : `\n${advice}.`}`
+    return `${text}. Tried:${lines.join('')}${advice === null ? '' : `\n${advice}.`}`
   }
 
   #explain(failure: Failure): string {
     return this.#spec.explain?.(failure) ?? failure.message
   }
 
-  get #mayApply(): boolean {
-    return this.#write.outcome === 'unknown' || this.carrier !== null
+  get #outcome(): Outcome {
+    return this.carrier === null ? (this.write?.outcome ?? 'not-applied') : 'unknown'
   }
 
   #outcomeText(): string {
     if (!this.#spec.isWrite) return ''
-    return this.#mayApply ? '; the write may have been applied' : NOTHING_WRITTEN
+    return this.#outcome === 'unknown' ? '; the write may have been applied' : NOTHING_WRITTEN
   }
 
   #details(): ErrorDetails & { readonly attempts: readonly Attempt[] } {
@@ -217,11 +189,10 @@ export class Call {
     const attempts = this.#topology.endpoints.flatMap((endpoint): Attempt[] => {
       const skipped = endpoint.isUsable(now) ? undefined : (endpoint.lastFailure ?? NO_RESPONSE)
       const last = sender.#failures?.get(endpoint)
-      const failure = endpoint === sender.#awaited && last?.status === undefined ? NO_RESPONSE : (last ?? skipped)
+      const failure = endpoint === sender.awaited && last?.status === undefined ? NO_RESPONSE : (last ?? skipped)
       if (failure === undefined) return []
       return [{ url: endpoint.url, node: endpoint.name, code: failure.code, message: this.#explain(failure) }]
     })
-    const outcome = this.#mayApply ? 'unknown' : 'not-applied'
-    return { attempts, outcome: this.#spec.isWrite ? outcome : undefined }
+    return { attempts, outcome: this.#spec.isWrite ? this.#outcome : undefined }
   }
 }

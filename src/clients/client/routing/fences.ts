@@ -7,6 +7,8 @@
 //
 // There are no timers or I/O here, so that the simulator's clients can follow the same rules. `now` is monotonic time.
 
+import type { Failure } from '../operations.ts'
+
 /** The time that an attempt has to reach its node, besides its expected delay. */
 const LEAD_MS_MIN = 150
 /** The half-life with which a slow round trip is forgotten. */
@@ -35,25 +37,6 @@ export interface PlacedFence extends Fence {
   readonly endsAt: number
   /** When the request's deadline has passed on every node whose clock is within the bound. */
   readonly lapsesAt: number
-}
-
-export interface RequestTimes {
-  /** The time until the request's deadline. */
-  readonly timeoutMs: number
-  /** The longest that a retry can afford to wait for the end of the fence. */
-  readonly waitMsMax: number
-  /** How long the request may need to get through the network and the node's queue (`backlog.ts`). */
-  readonly delayMs: number
-}
-
-/** What a node says of an attempt that cannot get a timestamp within its fence. */
-export interface OutsideFence {
-  /** The node's time. */
-  readonly nowMs: number
-  /** Whether the key has a timestamp in the future. Release 0.9.0 never says so. */
-  readonly isKeyAhead: boolean
-  /** With `unknown`, the attempt was stored, but has lost to a greater timestamp. */
-  readonly outcome: 'not-applied' | 'unknown'
 }
 
 export function fenceText({ afterMs, untilMs, id }: Fence): string {
@@ -93,10 +76,13 @@ export class Fences {
     return this.#roundTripMs * 0.5 ** ((now - this.#roundTripAt) / HALF_LIFE_MS)
   }
 
-  /** The fence for a request that leaves now. It never ends later than the request's deadline. */
-  place(now: number, { timeoutMs, waitMsMax, delayMs }: RequestTimes): PlacedFence {
+  /**
+   * The fence for a request that leaves now, and may need `delayMs` for the network and the node's queue (`backlog.ts`).
+   * It ends within the request's timeout, and within half of the call's, because a retry waits for it and then needs time.
+   */
+  place(now: number, delayMs: number, timeoutMs: number, callTimeoutMs: number): PlacedFence {
     const neededMs = Math.max(LEAD_MS_MIN + delayMs, 2 * this.#longestRoundTripMs(now))
-    const leadMs = Math.min(neededMs, timeoutMs, waitMsMax)
+    const leadMs = Math.min(neededMs, timeoutMs, callTimeoutMs / 2)
     return {
       afterMs: 0,
       untilMs: Math.floor(this.#originMs + now + leadMs),
@@ -139,34 +125,29 @@ export class FencedWrite {
   }
 
   /** Records that the latest attempt was left behind, or that its outcome is unknown. */
-  noteDoubt(): void {
-    if (this.#sent !== null) this.#doubt(this.#sent)
+  noteDoubt(fence: PlacedFence | null = this.#sent): void {
+    if (fence === null || fence.untilMs <= (this.#doubted?.untilMs ?? -Infinity)) return
+    this.#doubted = { ...fence, id: this.#doubted?.id ?? fence.id }
   }
 
-  #doubt(fence: PlacedFence): void {
-    const doubted = this.#doubted
-    if (doubted === null || doubted.untilMs < fence.untilMs) this.#doubted = { ...fence, id: doubted?.id ?? fence.id }
-  }
-
-  /** Records that a node has refused the latest attempt because its bucket has another generation. */
-  noteRefusal(): void {
-    this.#refusals++
-  }
-
-  /** Records that the latest attempt could not get a timestamp within its fence. */
-  noteOutside({ nowMs, isKeyAhead, outcome }: OutsideFence, now: number): void {
+  /** Records a failure of the latest attempt. `nowMs` is the node's time. */
+  noteFailure({ code, outcome, problem: { nowMs, keyAhead } = {} }: Failure, now: number): void {
     const sent = this.#sent
     const doubted = this.#doubted
-    if (sent === null) return
+    if (code === 'hedge-refused') this.#refusals++
+    if (sent === null || code !== 'outside-fence' || typeof nowMs !== 'number') {
+      if (outcome === 'unknown') this.noteDoubt()
+      return
+    }
     const isEarly = doubted !== null && nowMs <= doubted.untilMs && now < doubted.lapsesAt
-    if (isEarly && !isKeyAhead && outcome === 'not-applied') {
+    if (isEarly && keyAhead !== true && outcome === 'not-applied') {
       this.#doubted = { ...doubted, endsAt: now + (doubted.untilMs - nowMs) + 1 }
       return
     }
-    // The attempt is over, so its retry need not wait for the rest of its fence.
-    if (outcome === 'unknown') this.#doubt({ ...sent, untilMs: Math.min(sent.untilMs, nowMs), endsAt: now })
-    // An attempt that is refused before its fence has ended was not late.
-    this.#isKeyAhead ||= isKeyAhead || nowMs < sent.untilMs
+    // The attempt was stored, but has lost to a greater timestamp. Its retry need not wait for the rest of its fence.
+    if (outcome === 'unknown') this.noteDoubt({ ...sent, untilMs: Math.min(sent.untilMs, nowMs), endsAt: now })
+    // Release 0.9.0 never says `keyAhead`, but an attempt that is refused before its fence has ended was not late.
+    this.#isKeyAhead ||= keyAhead === true || nowMs < sent.untilMs
     if (this.#isKeyAhead) return
     this.#refusals++
     this.#fences.setTime(nowMs, now)

@@ -1,24 +1,15 @@
 // Carries out the actions of `attempts.ts` with the client's connections and timers.
 
-import {
-  type Action,
-  Attempts,
-  backoffMs,
-  isFaultOfAddress,
-  MARGIN_MS,
-  type Rules,
-  timeOfLateArrival,
-} from './attempts.ts'
+import { type Action, Attempts, backoffMs, MARGIN_MS, type Rules, timeOfLateArrival } from './attempts.ts'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
-import { type Failure, NO_RESPONSE, NOT_SENT } from '../operations.ts'
+import { type Failure, isFaultOfAddress, NO_RESPONSE, NOT_SENT } from '../operations.ts'
 import { clock } from '../time.ts'
 import { isTlsFailure } from '../errors/tls-failures.ts'
 import type { Route, Topology } from './topology.ts'
 
 /** How often a call that fails fast checks whether the addresses that it waits for have turned out to be down. */
 const DOWN_CHECK_MS = 50
-const NONE_ABANDONED = Promise.resolve(null)
 
 export interface Request<T> extends Rules {
   readonly route: Route | null
@@ -35,21 +26,25 @@ export async function withRetries<T extends { readonly ok: true }>(
   request: Request<T>,
 ): Promise<T> {
   const attempts = new Attempts<Endpoint, T>(call, request, topology.addressesFor(request.route), Math.random)
-  if (request.isWrite) call.follow(attempts)
+  if (request.isWrite) call.write = attempts
   /** The success of the attempt that was last abandoned, or null if it fails. */
-  let abandoned: Promise<T | null> = NONE_ABANDONED
+  let abandoned: Promise<T | null> | undefined
 
   const send = async (endpoint: Endpoint, timeoutMs: number): Promise<Action<Endpoint, T>> => {
-    call.noteAwaited(endpoint)
+    call.awaited = endpoint
     if (request.isQueued !== true) attempts.onSent(0)
     const sent = request.send(endpoint, timeoutMs, attempts)
-    const takesEarlierRead = !request.isWrite && abandoned !== NONE_ABANDONED
-    const answer = takesEarlierRead ? Promise.race([abandoned.then((one) => one ?? sent), sent]) : sent
+    const answer = abandoned && !request.isWrite ? Promise.race([abandoned.then((one) => one ?? sent), sent]) : sent
     const result = await (request.isHedged === true ? topology.unlessSilent(endpoint, answer, attempts) : answer)
-    call.noteAwaited(null)
+    call.awaited = null
     if (result === null) {
       call.record(endpoint, NO_RESPONSE)
-      abandoned = successOf(endpoint, answer)
+      // The next attempt reports whatever is wrong with the request itself, so this one only opens the breaker.
+      const onEnd = (late: T | Failure): T | null => {
+        if (!late.ok && isFaultOfAddress(late)) endpoint.failed(late)
+        return late.ok ? late : null
+      }
+      abandoned = answer.then(onEnd, () => null)
       return attempts.onSilent(endpoint, clock.now())
     }
     if (result.ok) {
@@ -67,7 +62,7 @@ export async function withRetries<T extends { readonly ok: true }>(
     if (action.type === 'fail') throw action.error
     try {
       if (action.type === 'send') action = await send(action.address, action.timeoutMs)
-      else if (action.type === 'await-abandoned') action = attempts.onAbandonedEnd(await abandoned)
+      else if (action.type === 'await-abandoned') action = attempts.onAbandonedEnd((await abandoned) ?? null)
       else {
         await (action.type === 'pause' ? call.pause(action.ms) : untilUsable(topology, call, clock.now()))
         action = attempts.onReady(clock.now())
@@ -77,18 +72,6 @@ export async function withRetries<T extends { readonly ok: true }>(
     }
   }
   return action.result
-}
-
-/** The result of an abandoned attempt, or null if it fails. Its failure still opens the breaker. */
-async function successOf<T extends { readonly ok: true }>(
-  endpoint: Endpoint,
-  attempt: Promise<T | Failure>,
-): Promise<T | null> {
-  // The later attempt reports whatever is wrong with the request itself.
-  const result = await attempt.catch(() => NOT_SENT)
-  if (result.ok) return result
-  if (isFaultOfAddress(result)) endpoint.failed(result)
-  return null
 }
 
 /** Waits before the call repeats work of several requests. */

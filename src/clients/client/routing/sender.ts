@@ -36,13 +36,18 @@ const UNSUPPORTED_MS = 60_000
 /** The forms of the requests that a node could not take in their usual form. */
 const CHANGED_FORMS = new WeakMap<object, Form>()
 
-interface Pending {
+type Results = readonly (Result | Alone)[]
+
+interface Attempt {
   readonly call: Call
   readonly attempts: Attempts<Endpoint, unknown>
   readonly operation: Operation
   readonly timeoutMs: number
+}
+
+interface Pending extends Attempt {
   readonly bytes: number
-  readonly form: Form
+  form: Form
   readonly resolve: (result: Result) => void
 }
 
@@ -57,13 +62,7 @@ export class Sender {
     this.#newQueue = (endpoint) => new NodeQueue(endpoint, topology, backlog)
   }
 
-  send(
-    endpoint: Endpoint,
-    call: Call,
-    operation: Operation,
-    timeoutMs: number,
-    attempts: Pending['attempts'],
-  ): Promise<Result> {
+  send(endpoint: Endpoint, { call, attempts, operation, timeoutMs }: Attempt): Promise<Result> {
     const queue = this.#queues.get(endpoint) ?? this.#newQueue(endpoint)
     this.#queues.set(endpoint, queue)
     const bytes = estimatedBytes(operation)
@@ -137,19 +136,16 @@ class NodeQueue {
       if (!isUsable || pending.call.stopped !== null) this.#answer(pending, NOT_SENT)
       else {
         const mayShare = canBatch && (pending.form === 'any' || pending.form === 'batch')
-        const timeoutClass = mayShare ? Math.clz32(pending.timeoutMs) : null
-        let batch = timeoutClass === null ? undefined : open.get(timeoutClass)
-        if (
-          batch === undefined ||
-          batch.members.length === BATCH_OPERATIONS_MAX ||
-          batch.bytes + pending.bytes > BATCH_BYTES_MAX
-        ) {
+        const timeoutClass = Math.clz32(pending.timeoutMs)
+        let batch = mayShare ? open.get(timeoutClass) : undefined
+        if (!batch || batch.members.length === BATCH_OPERATIONS_MAX || batch.bytes + pending.bytes > BATCH_BYTES_MAX) {
           if (this.#isFull()) break
           batch = { members: [], bytes: 0 }
-          if (timeoutClass !== null) open.set(timeoutClass, batch)
+          if (mayShare) open.set(timeoutClass, batch)
           requests.push(batch.members)
           this.#requests++
         }
+        if (!canBatch) pending.form = 'single'
         batch.members.push(pending)
         batch.bytes += pending.bytes
         this.#operations++
@@ -158,7 +154,7 @@ class NodeQueue {
       taken++
     }
     this.#waiting = this.#waiting.slice(taken)
-    for (const members of requests) void members[0]?.call.asCaller(() => this.#send(members, canBatch))
+    for (const members of requests) void members[0]?.call.asCaller(() => this.#send(members))
   }
 
   #isFull(): boolean {
@@ -169,7 +165,7 @@ class NodeQueue {
     )
   }
 
-  async #send(members: readonly Pending[], canBatch: boolean): Promise<void> {
+  async #send(members: readonly Pending[]): Promise<void> {
     const endpoint = this.#endpoint
     const sentAt = clock.now()
     const uploadMs = this.#backlog.uploadMs(endpoint)
@@ -179,7 +175,7 @@ class NodeQueue {
     const isFenced = this.#placeFence(members, timeoutMs, sentAt)
     const isBusy = members.length >= BUSY_BATCH
     if (isBusy) this.#busyBatches++
-    const results = await this.#resultsOf(members, timeoutMs, canBatch, sendsModes)
+    const results = await this.#resultsOf(members, timeoutMs, sendsModes)
 
     const now = clock.now()
     if (members[0]?.operation.waits !== true && endpoint.latency.note(sentAt, now)) this.#topology.suspect(endpoint)
@@ -211,8 +207,7 @@ class NodeQueue {
     const first = members.find(({ attempts }) => attempts.fenced !== null)
     if (first === undefined) return false
     const delayMs = this.#backlog.delayMs(this.#endpoint, this.#operations)
-    // A retry waits for the end of the fence, and must still have time then.
-    const placed = this.#topology.fences.place(now, { timeoutMs, waitMsMax: first.call.timeoutMs / 2, delayMs })
+    const placed = this.#topology.fences.place(now, delayMs, timeoutMs, first.call.timeoutMs)
     const text = fenceText(placed)
     for (const { operation, attempts } of members) {
       const fence = attempts.fenced?.begin(placed)
@@ -221,16 +216,11 @@ class NodeQueue {
     return true
   }
 
-  async #resultsOf(
-    members: readonly Pending[],
-    timeoutMs: number,
-    canBatch: boolean,
-    sendsModes: boolean,
-  ): Promise<readonly (Result | Alone)[]> {
+  async #resultsOf(members: readonly Pending[], timeoutMs: number, sendsModes: boolean): Promise<Results> {
     const sent = ({ operation }: Pending): Operation =>
       sendsModes ? operation : { ...operation, expectConflict: undefined }
     const [first] = members
-    if (first !== undefined && members.length === 1 && (first.form === 'any' || first.form === 'single' || !canBatch))
+    if (first !== undefined && members.length === 1 && (first.form === 'any' || first.form === 'single'))
       return [await sendSingle(this.#endpoint, sent(first), timeoutMs)]
     const shortestMs = Math.min(...members.map((pending) => pending.timeoutMs))
     const results = await sendBatch(this.#endpoint, members.map(sent), shortestMs, timeoutMs)

@@ -45,7 +45,7 @@ export class WriteGuard {
   mayBeAbandoned = false
   readonly #deps: GuardDeps
   readonly #operation: Operation
-  #endNumber: (() => void) | null = null
+  #number: ReturnType<GuardDeps['number']> | null = null
   #firstAt = 0
   #isHedgeRefused = false
 
@@ -87,11 +87,9 @@ export class WriteGuard {
   #prepareFirst(isAtomic: boolean, timeoutMs: number, now: number): void {
     const deps = this.#deps
     const operation = this.#operation
-    const { bucket, key } = operation
     if ((isAtomic || operation.needsIdempotencyKey === true) && this.#lacksKey) {
-      const { idempotencyKey, end } = deps.number(bucket, key)
-      operation.idempotencyKey = idempotencyKey
-      this.#endNumber = end
+      this.#number = deps.number(operation.bucket, operation.key)
+      operation.idempotencyKey = this.#number.idempotencyKey
     }
     this.isRemembered = isAtomic && operation.idempotencyKey !== undefined
     this.#firstAt = now
@@ -117,12 +115,8 @@ export class WriteGuard {
 
   /** Returns `again` if only the options of the attempt were refused. */
   onFailure(failure: Failure, now: number): 'again' | 'fail' | 'fail-for-good' | undefined {
-    const { code, outcome, problem: { nowMs, keyAhead } = {} } = failure
-    if (this.fenced !== null && code === 'outside-fence' && typeof nowMs === 'number') {
-      this.fenced.noteOutside({ nowMs, isKeyAhead: keyAhead === true, outcome }, now)
-      return 'again'
-    }
-    if (outcome === 'unknown') this.fenced?.noteDoubt()
+    const { code } = failure
+    this.fenced?.noteFailure(failure, now)
     if (this.#learnFromRefusal(failure, now)) return 'again'
     // The key remembers a failed condition under the idempotency key, so no earlier attempt can apply any more.
     if (code === 'precondition-failed' && this.isRemembered) return 'fail-for-good'
@@ -131,12 +125,12 @@ export class WriteGuard {
 
   /** Returns whether the node has refused the fence, the generation or the claimed age. */
   #learnFromRefusal(failure: Failure, now: number): boolean {
-    const { code, problem: { generation } = {} } = failure
+    const { code, problem: { generation, nowMs } = {} } = failure
     const facts: Pick<BucketFacts, 'hedgeGeneration' | 'hasFences'> = this.#facts ?? {}
     const isRefused = code === 'hedge-refused'
+    if (this.fenced !== null && code === 'outside-fence' && typeof nowMs === 'number') return true
     if (this.fenced !== null && isRefused && typeof generation === 'number') {
       facts.hedgeGeneration = generation
-      this.fenced.noteRefusal()
       return true
     }
     if (this.fenced !== null && (isRefused || isUnknownOption(failure, 'quorate-fence', 'fence'))) {
@@ -161,8 +155,8 @@ export class WriteGuard {
 
   /** Releases a generated idempotency key, which must not be sent again. Call after the last attempt. */
   end(): void {
-    if (this.#endNumber === null) return
-    this.#endNumber()
+    if (this.#number === null) return
+    this.#number.end()
     this.#operation.idempotencyKey = undefined
     this.#operation.retryAgeMs = undefined
   }

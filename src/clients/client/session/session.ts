@@ -172,7 +172,7 @@ export class Session {
       if (refusal) throw call.refused(refusal)
       const expectConflict = followsMode ? this.settings.modeOf(bucket) : undefined
       const sent = expectConflict ? { ...operation, expectConflict } : operation
-      return this.#sender.send(endpoint, call, sent, timeoutMs, attempts)
+      return this.#sender.send(endpoint, { call, attempts, operation: sent, timeoutMs })
     }
     const request: Request<Success> = {
       route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings), stays },
