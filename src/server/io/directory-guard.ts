@@ -5,7 +5,7 @@
 // that is gone or replaced, or a replaced file, is an *obstacle*: every change of the files waits until the obstacle is
 // gone. Failing the change would stop the node, whose memory may have the last copy of the data. For the same reason,
 // an I/O error is an obstacle too while files are missing. Changes also wait while another process has the lock, or
-// until the lock's lease is renewed.
+// until the lock has been checked again.
 //
 // Invariant: a check that fails for another cause, such as EIO or EMFILE, proves nothing.
 
@@ -16,7 +16,7 @@ import { QuorateError } from '../../errors.ts'
 import type { FileWatch, WriteObstacle } from '../../support/ports/disk.ts'
 import type { DirectoryLock } from './directory-lock.ts'
 import type { DiskWatchdog } from './disk-watchdog.ts'
-import { LockLease } from './lock-lease.ts'
+import { LockCheck } from './lock-check.ts'
 import { OwnFile } from './own-file.ts'
 import { reasonOf, systemCode } from './system-error.ts'
 
@@ -36,7 +36,7 @@ export class DirectoryGuard implements FileWatch {
   readonly #path: string
   readonly #directory: OwnFile
   readonly #watchdog: DiskWatchdog
-  readonly #lease: LockLease
+  readonly #lock: LockCheck
   /** The files that this node has opened, by name. */
   readonly #files = new Map<string, OwnFile>()
   /** The files that the storage has been told about, and has not written again yet. */
@@ -54,12 +54,12 @@ export class DirectoryGuard implements FileWatch {
     this.#path = path
     this.#directory = new OwnFile(watchdog, handle)
     this.#watchdog = watchdog
-    this.#lease = new LockLease(path, lock, watchdog, () => this.#directory.check(path).then(() => this.isInPlace))
+    this.#lock = new LockCheck(path, lock, watchdog, () => this.#directory.check(path).then(() => this.isInPlace))
   }
 
   /** Resolves when the lock is found taken over. Every change fails from then on. */
   get takenOver(): Promise<void> {
-    return this.#lease.takenOver
+    return this.#lock.takenOver
   }
 
   get obstacle(): WriteObstacle | null {
@@ -157,14 +157,14 @@ export class DirectoryGuard implements FileWatch {
 
   /** Resolves when open files may be written again. Returns null if they may be written now. */
   untilWritable(): Promise<void> | null {
-    if (this.#displacement === null && this.#lease.isCurrent && !this.#lease.hasRival) return null
+    if (this.#displacement === null && this.#lock.isCurrent && !this.#lock.hasRival) return null
     return this.change([], () => Promise.resolve())
   }
 
   /** Whether another process may be using the files. It is for the changes that cannot wait for an obstacle to end. */
   async hasRival(): Promise<boolean> {
-    await this.#lease.refresh()
-    return this.#lease.hasRival
+    await this.#lock.refresh()
+    return this.#lock.hasRival
   }
 
   #untilNextCheck(): Promise<void> {
@@ -179,7 +179,7 @@ export class DirectoryGuard implements FileWatch {
   }
 
   /**
-   * Checks the directory, these files and the lease. It makes one system call at a time, so that a hung disk blocks
+   * Checks the directory, these files and the lock. It makes one system call at a time, so that a hung disk blocks
    * only one thread.
    */
   async confirm(names: readonly string[]): Promise<void> {
@@ -188,18 +188,18 @@ export class DirectoryGuard implements FileWatch {
       const file = this.#files.get(name)
       if (RECOVERED_FILE.test(name)) await file?.check(join(this.#path, name))
     }
-    await this.#lease.refresh()
+    await this.#lock.refresh()
     this.#displacement = this.#findDisplacement()
   }
 
   #findDisplacement(): WriteObstacle | null {
-    if (this.#lease.state === 'taken-over') return TAKEN_OVER
+    if (this.#lock.state === 'taken-over') return TAKEN_OVER
     if (!this.isInPlace) {
       const what = this.#directory.state === 'missing' ? 'is gone' : 'was replaced or mounted over'
       return { cause: `the data directory ${what}`, remedy: 'Put the original directory back' }
     }
     const [name] = this.#files.entries().find(([, { state }]) => state === 'replaced') ?? []
-    if (name === undefined) return this.#lease.hasRival ? LOCKED : null
+    if (name === undefined) return this.#lock.hasRival ? LOCKED : null
     return { cause: `${name} was replaced`, remedy: 'Move that file out of the data directory' }
   }
 
@@ -209,11 +209,11 @@ export class DirectoryGuard implements FileWatch {
 
   async #check(): Promise<void> {
     await this.#checkAll()
-    const hasLock = this.#lease.state === 'held'
+    const hasLock = this.#lock.state === 'held'
     if (this.#onMissing !== null && this.isInPlace && (!hasLock || this.#unreported().size > 0)) {
       await delay(SETTLE_MS)
       await this.#checkAll()
-      if (this.isInPlace) await this.#lease.retake()
+      if (this.isInPlace) await this.#lock.retake()
       this.#displacement = this.#findDisplacement()
       const missing = this.#unreported()
       if (missing.size > 0 && this.#displacement === null) {
@@ -225,7 +225,7 @@ export class DirectoryGuard implements FileWatch {
   }
 
   async #checkAll(): Promise<void> {
-    await this.#lease.check()
+    await this.#lock.check()
     const valueFiles = [...this.#files].filter(([name]) => VALUE_FILE.test(name))
     const names = await this.#watchdog.timed(readdir(this.#path)).catch(() => null)
     await this.confirm([...this.#files.keys()])
@@ -243,6 +243,6 @@ export class DirectoryGuard implements FileWatch {
   async close(): Promise<void> {
     this.stop()
     await this.#lastCheck
-    await this.#lease.close()
+    await this.#lock.close()
   }
 }

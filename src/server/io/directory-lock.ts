@@ -3,13 +3,13 @@
 // taken over at once, without trusting process ids.
 //
 // On a network volume, the socket also refuses connections from other hosts while its holder is alive. A lock of
-// another kernel is therefore taken over only once its heartbeat has stopped. Its holder may merely be frozen, so the
-// new holder then waits until the old one's lease has ended (`lock-lease.ts`). A lock without a heartbeat is judged by
-// its socket alone.
+// another kernel is therefore taken over only once its stamp has stopped changing (`lock-stamp.ts`). Its holder may
+// merely be frozen, so the new holder then waits until the old one must check its lock again (`lock-check.ts`). A lock
+// without a stamp is judged by its socket alone.
 //
 // Invariant: locks are numbered, a number is taken by link(2) only after the one before was seen dead, and the highest
 // is never removed. Of all processes that find the same dead lock, one takes the next number, and the others find that
-// number or a higher one taken. A lock's heartbeat begins before the link and ends with the release.
+// number or a higher one taken. A lock's stamp is created before the link, and removed with the release.
 
 import { randomBytes } from 'node:crypto'
 import { chmod, link, lstat, readdir, rm } from 'node:fs/promises'
@@ -20,7 +20,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { QuorateError } from '../../errors.ts'
 import { directoryFailure, prepareDirectory, PRIVATE_FILE_MODE } from './data-directory.ts'
 import { DiskWatchdog } from './disk-watchdog.ts'
-import { foreignHeartbeats, Heartbeat, isHeartbeat, watchHeartbeats } from './lock-heartbeat.ts'
+import { foreignStamps, isStamp, LockStamp, watchStamps } from './lock-stamp.ts'
 import { shortPath } from './short-path.ts'
 import { describeCode, errnoOf, systemCode } from './system-error.ts'
 
@@ -31,8 +31,8 @@ export interface DirectoryLock {
    * different inode.
    */
   readonly inode: bigint
-  /** The name of its heartbeat's file. */
-  readonly heartbeat: string
+  /** The name of its stamp's file. */
+  readonly stamp: string
   /** Whether it was taken from a holder on another kernel, which may only have been frozen. */
   readonly isFromOtherKernel: boolean
   /** Releases the lock. It may be called repeatedly, and never rejects. */
@@ -40,16 +40,16 @@ export interface DirectoryLock {
 }
 
 export interface LockOptions {
-  /** Times the heartbeat's calls. */
+  /** Times the stamp's calls. */
   readonly watchdog?: DiskWatchdog
   /** Called before a wait for the holder on another kernel. */
   readonly onWait?: () => void
 }
 
 /** How long a holder may write after it has last found that the lock is its own. */
-export const LEASE_MS = 3000
+export const CHECK_VALID_MS = 3000
 /** The time from the takeover of another kernel's lock to the first change, with a margin for changes in progress. */
-const HANDOVER_MS = LEASE_MS + 500
+const HANDOVER_MS = CHECK_VALID_MS + 500
 
 const ATTEMPTS_MAX = 50
 const LOCK_NAME = /^\.lock\.(\d{1,15})$/
@@ -105,12 +105,12 @@ async function acquire(path: string, base: string, options: LockOptions): Promis
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const last = Math.max(0, ...lockNumbers(await readdir(path)))
     if (last > 0 && (await isHeld(path, base, `.lock.${last}`))) break
-    const heartbeats = await foreignHeartbeats(path, last)
-    const isFromOtherKernel = heartbeats.length > 0
+    const stamps = await foreignStamps(path, last)
+    const isFromOtherKernel = stamps.length > 0
     if (isFromOtherKernel) {
       onWait?.()
-      const seen = await watchHeartbeats(path, heartbeats)
-      if (seen === 'beating') throw inUse(path, 'another process, on another host')
+      const seen = await watchStamps(path, stamps)
+      if (seen === 'changed') throw inUse(path, 'another process, on another host')
       if (seen === 'removed') continue
     }
     const lock = await take(path, base, last + 1, watchdog)
@@ -127,19 +127,19 @@ type TakenLock = Omit<DirectoryLock, 'isFromOtherKernel'>
 async function take(path: string, base: string, number: number, watchdog: DiskWatchdog): Promise<TakenLock | null> {
   const mine = `${base}/.taking.${process.pid}.${randomBytes(4).toString('hex')}`
   const server = await listen(mine)
-  let heartbeat: Heartbeat | undefined
+  let stamp: LockStamp | undefined
   let lock: TakenLock | null = null
   // The socket file stays, because a lock number must never be reused.
   const release = async (): Promise<void> => {
     await new Promise((resolve) => server.close(resolve))
-    await heartbeat?.stop()
+    await stamp?.stop()
   }
   try {
     // Some file systems have no modes for sockets; the lock works without one.
     await chmod(mine, PRIVATE_FILE_MODE).catch(() => {})
-    heartbeat = await Heartbeat.start(path, number, watchdog)
-    if ((await linked(mine, `${base}/.lock.${number}`)) && (await clearOthers(path, number, heartbeat.name)))
-      lock = { number, inode: await inodeOfLock(path, number), heartbeat: heartbeat.name, release }
+    stamp = await LockStamp.start(path, number, watchdog)
+    if ((await linked(mine, `${base}/.lock.${number}`)) && (await clearOthers(path, number, stamp.name)))
+      lock = { number, inode: await inodeOfLock(path, number), stamp: stamp.name, release }
     return lock
   } finally {
     if (lock === null) await release()
@@ -148,9 +148,9 @@ async function take(path: string, base: string, number: number, watchdog: DiskWa
 }
 
 /**
- * Removes the earlier locks and all other heartbeats. If there is a later lock, it removes this one and returns false.
+ * Removes the earlier locks and all other stamps. If there is a later lock, it removes this one and returns false.
  */
-async function clearOthers(path: string, taken: number, ownHeartbeat: string): Promise<boolean> {
+async function clearOthers(path: string, taken: number, ownStamp: string): Promise<boolean> {
   const remove = (name: string): Promise<void> => rm(join(path, name), { force: true })
   const names = await readdir(path)
   const numbers = lockNumbers(names)
@@ -160,7 +160,7 @@ async function clearOthers(path: string, taken: number, ownHeartbeat: string): P
     return false
   }
   for (const number of numbers) if (number < taken) await remove(`.lock.${number}`)
-  for (const name of names) if (isHeartbeat(name) && name !== ownHeartbeat) await remove(name).catch(() => {})
+  for (const name of names) if (isStamp(name) && name !== ownStamp) await remove(name).catch(() => {})
   return true
 }
 

@@ -13,7 +13,7 @@ import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPer
 import { DirectoryGuard } from './directory-guard.ts'
 import { type DirectoryLock, lockDirectory } from './directory-lock.ts'
 import { DiskWatchdog, TICK_MS } from './disk-watchdog.ts'
-import { fenceLog } from './log-fence.ts'
+import { replaceNewestSegment } from './segment-copy.ts'
 import { open } from './open-file.ts'
 import type { OwnFile } from './own-file.ts'
 import { inReadSlot } from './read-slots.ts'
@@ -45,7 +45,7 @@ const FLAGS: Readonly<Record<OpenMode, number>> = {
 }
 
 /**
- * A disk without appends is synced at this interval, so that a hang shows before a client writes. The lock's heartbeat
+ * A disk without appends is synced at this interval, so that a hang shows before a client writes. The lock's stamp
  * gives the sync something to write.
  */
 const PROBE_MS = 10_000
@@ -86,20 +86,20 @@ export class FileDisk implements Disk {
 
   /**
    * Creates the directory if it is missing, locks it and makes it private. Rejects with `config` if it is locked or
-   * cannot be used. `onWait` is called before a wait for another kernel's lock, and `onFenceFailure` if the WAL then
+   * cannot be used. `onWait` is called before a wait for another kernel's lock, and `onCopyFailure` if the WAL then
    * stays open to that holder's late writes.
    */
   static async open(
     path: string,
     onWait: () => void = () => {},
-    onFenceFailure: (reason: string) => void = () => {},
+    onCopyFailure: (reason: string) => void = () => {},
   ): Promise<FileDisk> {
     const watchdog = new DiskWatchdog()
     const lock = await lockDirectory(path, { watchdog, onWait })
     try {
       const permissions = await restrictPermissions(path)
-      const fenceFailure = lock.isFromOtherKernel ? await fenceLog(path) : null
-      if (fenceFailure !== null) onFenceFailure(fenceFailure)
+      const copyFailure = lock.isFromOtherKernel ? await replaceNewestSegment(path) : null
+      if (copyFailure !== null) onCopyFailure(copyFailure)
       return new FileDisk(path, await open(path, 'r'), lock, watchdog, permissions)
     } catch (error) {
       await lock.release()
@@ -329,7 +329,7 @@ class RealFile implements DiskFile {
         await this.#undo(position)
         await this.#guard.onWriteError(error)
       }
-      // A write that has outlasted the lease may have arrived after a new holder read the log, so it must not count.
+      // A write that outlasts the lock's check may arrive after a new holder has read the log, so it must not count.
       const writable = this.#isLog ? this.#guard.untilWritable() : null
       if (writable !== null) await writable
     })

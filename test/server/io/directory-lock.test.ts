@@ -47,7 +47,7 @@ describe('a data directory', () => {
     expect(await readdir(path)).toEqual(['.lock.2'])
   })
 
-  test("has a heartbeat that names this kernel's boot id", async () => {
+  test("has a stamp that names this kernel's boot id", async () => {
     const lock = await lockDirectory(path)
     expect(await readdir(path)).toContainEqual(expect.stringMatching(/^\.heartbeat\.1\.[\da-f]{32}\./))
     await lock.release()

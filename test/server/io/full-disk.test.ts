@@ -32,17 +32,17 @@ test.skipIf(!mounted)(
 )
 
 test.skipIf(!mounted)(
-  'a full disk is locked, and its heartbeat beats (skipped where mount is not allowed)',
+  'a full disk is locked, and its stamp is updated (skipped where mount is not allowed)',
   async () => {
     const { bavail, bsize } = statfsSync(path)
     writeFileSync(join(path, 'others'), Buffer.alloc(bavail * bsize))
     const disk = await FileDisk.open(path)
-    const heartbeat = join(
+    const stamp = join(
       path,
       readdirSync(path).find((name) => name.startsWith('.heartbeat.'))!,
     )
-    const { mtimeMs } = statSync(heartbeat)
-    await expect.poll(() => statSync(heartbeat).mtimeMs, { timeout: 30_000 }).not.toBe(mtimeMs)
+    const { mtimeMs } = statSync(stamp)
+    await expect.poll(() => statSync(stamp).mtimeMs, { timeout: 30_000 }).not.toBe(mtimeMs)
     await disk.close()
     rmSync(join(path, 'others'))
   },

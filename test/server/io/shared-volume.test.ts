@@ -1,5 +1,5 @@
 // The lock of a directory that several hosts can reach. Each call stands for a process on `host.bootId`, which no
-// socket answers. Waits for the lock take no real time, and heartbeats come only when a test lets them.
+// socket answers. Waits for the lock take no real time, and stamps change only when a test lets them.
 
 import { execFileSync } from 'node:child_process'
 import {
@@ -18,7 +18,7 @@ import { Server, Socket } from 'node:net'
 import { constants } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
-import { LEASE_MS } from '../../../src/server/io/directory-lock.ts'
+import { CHECK_VALID_MS } from '../../../src/server/io/directory-lock.ts'
 import { FileDisk } from '../../../src/server/io/file-disk.ts'
 import { bytes } from '../../support/ports/disk.contract.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
@@ -38,13 +38,13 @@ vi.mock('node:timers/promises', () => ({
 }))
 
 const LOG = 'log-00000001'
-const onFenceFailure = vi.fn()
+const onCopyFailure = vi.fn()
 let path = ''
 
 beforeEach(() => {
   path = join(scratchDirectory(), 'data')
   host.duringWait = () => null
-  onFenceFailure.mockClear()
+  onCopyFailure.mockClear()
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date', 'performance'] })
   vi.spyOn(Socket.prototype, 'connect').mockImplementation(function (this: Socket) {
     return this.destroy(systemError('ECONNREFUSED', 'connect'))
@@ -61,16 +61,15 @@ function systemError(code: keyof typeof constants.errno, syscall: string): Error
 
 async function openOn(bootId: string | null, directory: string = path): Promise<FileDisk> {
   Object.assign(host, { bootId, waitedMs: 0 })
-  const disk = await FileDisk.open(directory, undefined, onFenceFailure)
+  const disk = await FileDisk.open(directory, undefined, onCopyFailure)
   onTestFinished(() => disk.close())
   return disk
 }
 
-const heartbeatsIn = (directory: string): string[] =>
-  readdirSync(directory).filter((name) => name.includes('heartbeat'))
+const stampsIn = (directory: string): string[] => readdirSync(directory).filter((name) => name.includes('heartbeat'))
 
 async function letBeat(directory: string = path): Promise<void> {
-  const file = join(directory, heartbeatsIn(directory)[0]!)
+  const file = join(directory, stampsIn(directory)[0]!)
   const { mtimeMs } = statSync(file)
   while (statSync(file).mtimeMs === mtimeMs) {
     vi.advanceTimersByTime(1000)
@@ -109,7 +108,7 @@ test.for([0, -86_400_000])(
   },
 )
 
-test('the heartbeat goes on while the directory is not at its path', async () => {
+test('the stamp is updated while the directory is not at its path', async () => {
   const disk = await openOn('a')
   renameSync(path, `${path}.moved`)
   await disk.fileWatch.check()
@@ -117,12 +116,12 @@ test('the heartbeat goes on while the directory is not at its path', async () =>
   await letBeat(`${path}.moved`)
 })
 
-test('the lock of a silent host is taken over after its lease, and within 15 s', async () => {
+test('the lock of a silent host is taken over after its last check has expired, and within 15 s', async () => {
   await openOn('a')
   let lastWaitBeforeTakeover = 0
   host.duringWait = () => readdirSync(path).includes('.lock.1') && (lastWaitBeforeTakeover = host.waitedMs)
   await openOn('b')
-  expect(host.waitedMs - lastWaitBeforeTakeover).toBeGreaterThan(LEASE_MS)
+  expect(host.waitedMs - lastWaitBeforeTakeover).toBeGreaterThan(CHECK_VALID_MS)
   expect(host.waitedMs).toBeLessThanOrEqual(12_000)
   expect(readdirSync(path).sort()).toEqual([expect.stringMatching(/^\.heartbeat\.2\.b\./), '.lock.2'])
 })
@@ -147,7 +146,7 @@ test.for<[string, () => Promise<unknown>]>([
   ['a clean stop on another host', async () => (await openOn('a')).close()],
   ['a holder without a boot id', () => openOn(null)],
   [
-    'a later holder without a heartbeat',
+    'a later holder without a stamp',
     () => openOn('a').then(() => renameSync(join(path, '.lock.1'), join(path, '.lock.2'))),
   ],
   ['a copy without the socket, as tar makes it', () => openOn('a').then(() => rmSync(join(path, '.lock.1')))],
@@ -155,7 +154,7 @@ test.for<[string, () => Promise<unknown>]>([
   await before()
   await openOn('b')
   expect(host.waitedMs).toBe(0)
-  expect(heartbeatsIn(path)).toHaveLength(1)
+  expect(stampsIn(path)).toHaveLength(1)
 })
 
 test('a start goes on when the holder stops during the wait', async () => {
@@ -194,7 +193,7 @@ test.for(CHANGES)(
     const before = [readdirSync(path), image()]
     holder.disk.fileWatch.start(() => {})
     // A machine that has slept sees that only on its wall clock.
-    vi.setSystemTime(Date.now() + LEASE_MS)
+    vi.setSystemTime(Date.now() + CHECK_VALID_MS)
     await expect(change(holder)).rejects.toThrow('another process has taken over the data directory')
     await holder.disk.takenOver
     await holder.disk.fileWatch.check()
@@ -219,11 +218,11 @@ test('a write that was under way during the takeover is not acknowledged, and mi
   writeSync(descriptor, 'late', log.size)
   closeSync(descriptor)
   const appended = log.append([bytes('late')])
-  // The append has passed its check of the lease once the pending reactions have run.
+  // The append has passed its check of the lock once the pending reactions have run.
   await new Promise((resolve) => process.nextTick(resolve))
-  vi.setSystemTime(Date.now() + LEASE_MS)
+  vi.setSystemTime(Date.now() + CHECK_VALID_MS)
   await expect(appended).rejects.toThrow('taken over')
-  expect(onFenceFailure).not.toHaveBeenCalled()
+  expect(onCopyFailure).not.toHaveBeenCalled()
   await log.close()
   expect(image()).toEqual(before)
 })
@@ -234,16 +233,16 @@ test('a takeover succeeds although the log cannot be copied, and says so', async
   vi.mocked(rename).mockRejectedValueOnce(systemError('ENOSPC', 'rename'))
   await openOn('b')
   expect(image()).toEqual(before)
-  expect(onFenceFailure.mock.calls).toEqual([['no space left on device']])
+  expect(onCopyFailure.mock.calls).toEqual([['no space left on device']])
   await log.close()
 })
 
-test('a deleted heartbeat is made again', async () => {
+test('a deleted stamp is made again', async () => {
   const disk = await openOn('a')
   disk.fileWatch.start(() => {})
-  rmSync(join(path, heartbeatsIn(path)[0]!))
+  rmSync(join(path, stampsIn(path)[0]!))
   await disk.fileWatch.check()
-  expect([disk.fileWatch.obstacle, heartbeatsIn(path).length]).toEqual([null, 1])
+  expect([disk.fileWatch.obstacle, stampsIn(path).length]).toEqual([null, 1])
 })
 
 test.for(['ENOTSUP', 'EPERM', 'EINVAL', 'ENOSYS', 'EBADF', 'EXDEV'] as const)(

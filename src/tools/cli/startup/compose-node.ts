@@ -268,12 +268,12 @@ export async function composeNode(
 
 function openDisk(data: string, logger: Logger): Promise<FileDisk> {
   const waiting = 'the data directory was locked on another host or before a reboot; waiting up to 15 s for its lock'
-  const unfenced =
+  const unreplaced =
     "cannot replace the newest WAL segment, so a late write of the lock's former holder could damage it; if that is another host, detach the volume from it"
   return FileDisk.open(
     data,
     () => logger.info({ data }, waiting),
-    (reason) => logger.warn({ data, reason }, unfenced),
+    (reason) => logger.warn({ data, reason }, unreplaced),
   )
 }
 

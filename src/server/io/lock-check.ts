@@ -1,19 +1,19 @@
 // Tells the holder of a directory's lock whether it may still write. Another host takes the lock over if this process,
 // its machine or its volume stalls for long enough, and nothing tells the holder. So a check that finds no other holder
-// permits writes only for `LEASE_MS` from its beginning, and a new holder waits longer than that before it writes.
+// permits writes only for `CHECK_VALID_MS` from its beginning, and a new holder waits longer than that before it writes.
 //
-// A check that fails renews the lease too, or `refresh` would spin on a deleted directory. And the lease is only as
-// good as the clocks: both may stand still while a virtual machine is paused, so it wakes with a current lease.
+// A check that fails permits writes too, or `refresh` would spin on a deleted directory. And the time limit is only as
+// good as the clocks: both may stand still while a virtual machine is paused, so it wakes with a current check.
 //
 // Invariant: a lock that was taken over is never taken again, because the files no longer match this node's memory.
 
 import { readdir } from 'node:fs/promises'
-import { type DirectoryLock, inodeOfLock, LEASE_MS, lockExisting, lockNumbers } from './directory-lock.ts'
+import { type DirectoryLock, inodeOfLock, CHECK_VALID_MS, lockExisting, lockNumbers } from './directory-lock.ts'
 import type { DiskWatchdog } from './disk-watchdog.ts'
 
 type LockState =
   | 'held'
-  /** The lock or its heartbeat was deleted, and no other lock has appeared. */
+  /** The lock or its stamp was deleted, and no other lock has appeared. */
   | 'missing'
   /**
    * The newest lock belongs to another process, which did not take over this node's lock: this node's lock still
@@ -23,7 +23,7 @@ type LockState =
   /** Another process has judged this process dead, and has replaced its lock. */
   | 'taken-over'
 
-export class LockLease {
+export class LockCheck {
   readonly #path: string
   readonly #watchdog: DiskWatchdog
   readonly #isInPlace: () => Promise<boolean>
@@ -33,7 +33,7 @@ export class LockLease {
   /** Whether the lock has vanished without a successor. The numbers of later locks then say nothing about this one. */
   #wasDeleted = false
   #isReleased = false
-  /** The end of the lease by both clocks: the monotonic one stands still while the machine sleeps. */
+  /** When the last check expires, by both clocks: the monotonic one stands still while the machine sleeps. */
   #endsAt = { monotonic: -Infinity, wall: -Infinity }
   /** Serializes checks and changes of the lock. */
   #tail: Promise<void> = Promise.resolve()
@@ -109,7 +109,7 @@ export class LockLease {
 
   async #check(): Promise<void> {
     if (this.#endsAt.monotonic === Infinity) return
-    const endsAt = { monotonic: performance.now() + LEASE_MS, wall: Date.now() + LEASE_MS }
+    const endsAt = { monotonic: performance.now() + CHECK_VALID_MS, wall: Date.now() + CHECK_VALID_MS }
     if (this.#state !== 'taken-over') await this.#watchdog.timed(this.#updateState()).catch(() => {})
     this.#endsAt = endsAt
     if (this.#state === 'taken-over') this.#takeover.resolve()
@@ -117,13 +117,13 @@ export class LockLease {
 
   /** NFS asks the server whenever a directory is opened, so the listing shows what other hosts have done. */
   async #updateState(): Promise<void> {
-    const { number, inode, heartbeat } = this.#lock
+    const { number, inode, stamp } = this.#lock
     const names = await readdir(this.#path)
     const numbers = lockNumbers(names)
     const newest = Math.max(0, ...numbers)
     // The inode of a released lock may have been reused for another lock.
     const isOwn = newest === number && !this.#isReleased && (await inodeOfLock(this.#path, number)) === inode
-    if (isOwn) return void (this.#state = names.includes(heartbeat) ? 'held' : 'missing')
+    if (isOwn) return void (this.#state = names.includes(stamp) ? 'held' : 'missing')
     // If another directory is now at this path, its locks say nothing about this node's lock.
     if (!(await this.#isInPlace())) return
     if (newest <= number) this.#wasDeleted = true

@@ -1,5 +1,5 @@
 // Keeps a late write of a lock's former holder out of the WAL. A host that is cut off from its volume sends its last
-// write when the network returns, whatever has become of its lease. That WAL batch would then have the same number as
+// write when the network returns, whatever has become of its lock. That WAL batch would then have the same number as
 // one of the new holder's, and the next start would find the WAL corrupt. So the new holder replaces the newest segment
 // by a copy, and the former holder's descriptor leads to a file that no longer has a name.
 
@@ -19,7 +19,7 @@ const COPY_MS_MAX = 2500
  * Replaces the newest WAL segment by a copy, and returns null. If the disk is too full, too slow or damaged, it returns
  * the reason instead of throwing, because the node must still start.
  */
-export async function fenceLog(directory: string): Promise<string | null> {
+export async function replaceNewestSegment(directory: string): Promise<string | null> {
   const segments = (await readdir(directory)).filter((name) => SEGMENT.test(name))
   const newest = segments.sort((a, b) => a.length - b.length || (a < b ? -1 : 1)).at(-1)
   if (newest === undefined) return null
