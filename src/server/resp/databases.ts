@@ -81,7 +81,7 @@ export class Databases {
     if (refusal !== null) throw errorOfRejected(refusal)
     const mode = this.modeOf(bucket)
     if (mode !== 'absent') return mode
-    const rejection = this.#service.admit(bucket, undefined, true)
+    const rejection = this.#service.validate(bucket, undefined, true)
     if (rejection !== null) throw errorOfRejected(rejection)
     if (permission === 'read') return mode
     const creation = this.#creating.get(bucket) ?? this.#create(bucket).finally(() => this.#creating.delete(bucket))

@@ -54,7 +54,7 @@ export class KvService {
   }
 
   /** The checks that every operation starts with: the names, then readiness. Null if both pass. */
-  admit(bucket: string, key?: string, arrivedBeforeDrain = false): Rejected | null {
+  validate(bucket: string, key?: string, arrivedBeforeDrain = false): Rejected | null {
     return checkNames(bucket, key) ?? this.checkReady(arrivedBeforeDrain)
   }
 

@@ -415,7 +415,7 @@ function pageResult({ found, ...page }: Page, { bucket }: ListRequest, deps: Met
 }
 
 /**
- * Admits the request and copies the common options. An undefined option stays absent, so that the bucket's setting
+ * Validates the request and copies the common options. An undefined option stays absent, so that the bucket's setting
  * applies.
  */
 function prepare(request: KeyRequest, options: Mutable<KeyOptions>, deps: MethodDeps): Rejected | null {

@@ -82,7 +82,7 @@ export async function deletePrefixPage(deps: PrefixDeletionDeps, request: Prefix
   const { principal, bucket, prefix } = request
   const rejection =
     service.access.authorize(principal, 'write', { operation: 'delete-prefix', bucket }) ??
-    service.admit(bucket) ??
+    service.validate(bucket) ??
     (prefix === '' ? NO_PREFIX : checkPrefix(prefix))
   return rejection ?? (await new PageDeletion(deps, request).run())
 }

@@ -47,7 +47,7 @@ export async function runUpdate(
   const { principal, bucket, key, caller, arrivedBeforeDrain } = request
   const rejection =
     service.access.authorize(principal, 'write', { operation: 'update', bucket }) ??
-    service.admit(bucket, key, arrivedBeforeDrain)
+    service.validate(bucket, key, arrivedBeforeDrain)
   if (rejection !== null) return rejection
   const changes = await decoder.run(body.length, caller, () => readUpdateBody(body))
   return decoder.holding(heapBytesOf(changes), () => service.call('update', { ...request, ...changes }))

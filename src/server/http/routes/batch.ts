@@ -137,7 +137,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       const writes = chain.map((index) => entries[index]).filter(isWriteWithKey)
       const bucket = writes[1]?.operation.request.bucket
       if (bucket === undefined) continue
-      const conflict = service.admit(bucket, undefined, true) ? null : node.getBucket(bucket).settings.conflict
+      const conflict = service.validate(bucket, undefined, true) ? null : node.getBucket(bucket).settings.conflict
       const inOrder = retriableWrites(writes, conflict, attempt)
       for (const write of writes) retriable.set(write, inOrder)
     }

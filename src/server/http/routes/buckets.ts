@@ -137,7 +137,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     problems: ['bad-key', 'key-too-long', 'precondition-failed'],
     handler: (request, reply) => {
       const { bucket } = request.params
-      throwIfRejected(service.admit(bucket))
+      throwIfRejected(service.validate(bucket))
       const policy = service.newBuckets?.policyFor(bucket)
       if (policy) reply.header('quorate-new-buckets', policy)
       const state = node.getBucket(bucket)
@@ -157,7 +157,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     answer: jsonDoc('An estimate from the counters of the members and a sample of their records.', BucketSizeJson),
     problems: ['bad-key', 'key-too-long'],
     handler: ({ params: { bucket } }) => {
-      throwIfRejected(service.admit(bucket))
+      throwIfRejected(service.validate(bucket))
       return node.status.bucketSize(bucket)
     },
   })
@@ -173,7 +173,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     ),
     problems: ['bad-key', 'key-too-long'],
     handler: async ({ params: { bucket } }) => {
-      throwIfRejected(service.admit(bucket))
+      throwIfRejected(service.validate(bucket))
       return { hintsPending: (await node.status.awaitHints(bucket, HINT_WAIT_MS_MAX)) !== 'none' }
     },
   })
@@ -202,7 +202,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       normalizeSpellings(body)
       if (service.access.allows(principal, 'admin')) return done(refusalOfPresetAsMode(params.bucket, body))
       // A request without admin rights is answered here, so it never reaches the handler that makes changes.
-      throwIfRejected(service.admit(params.bucket))
+      throwIfRejected(service.validate(params.bucket))
       const current = node.getBucket(params.bucket)
       const precondition = readPrecondition(headers)
       const fails = precondition !== undefined && !holds(precondition, current)
@@ -230,7 +230,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     (what: 'deleting' | 'clearing') =>
     async (request: FastifyRequest<DroppingRoute>, reply: FastifyReply): Promise<FastifyReply> => {
       const { bucket } = request.params
-      throwIfRejected(service.admit(bucket))
+      throwIfRejected(service.validate(bucket))
       const precondition = readPrecondition(request.headers)
       const options = {
         precondition: precondition && ((state: BucketState) => holds(precondition, state)),

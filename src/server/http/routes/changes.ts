@@ -99,7 +99,7 @@ async function serve(
   const { principal, headers, query, body = {}, raw } = request
   const { bucket } = request.params
   exemptFromPacing(raw)
-  throwIfRejected(service.admit(bucket))
+  throwIfRejected(service.validate(bucket))
   const { prefix, limit, cursor: given, ...spelled } = { ...query, ...body }
   const cursor = headers['last-event-id']?.toString() || given || null
   const waitMs = readWaitMs(spelled.wait, 'wait' in body ? 'bad-body' : 'bad-query') ?? 0

@@ -31,7 +31,7 @@ export function replicaPath(bucket: string, key: string): string {
 }
 
 export function devReplicaRoutes(app: FastifyInstance, node: NodeApi, replica: DevReplicaApi): void {
-  const admit = (bucket: string, key: string): void => {
+  const validate = (bucket: string, key: string): void => {
     throwIfRejected(checkNames(bucket, key))
     const readiness = node.readiness()
     if (!readiness.ready) throw refusalOf(notReady(readiness.reason))
@@ -46,7 +46,7 @@ export function devReplicaRoutes(app: FastifyInstance, node: NodeApi, replica: D
     answer: jsonDoc('The key’s versions on this node, and the state of its partition.', ReplicaCopyJson),
     problems: ['bad-key', 'key-too-long'],
     handler: async ({ params: { bucket, key } }) => {
-      admit(bucket, key)
+      validate(bucket, key)
       const copy = await replica.show(bucket, key)
       const dots = copy.versions.flatMap((version) => parseDot(version) ?? [])
       const actors = [...new Set(dots.map(({ actor }) => actor))]
@@ -63,7 +63,7 @@ export function devReplicaRoutes(app: FastifyInstance, node: NodeApi, replica: D
     answer: jsonDoc('The copy is lost.', LostJson),
     problems: ['bad-key', 'key-too-long', 'not-found', 'cannot-lose-copy', 'storage-full'],
     handler: async ({ params: { bucket, key } }) => {
-      admit(bucket, key)
+      validate(bucket, key)
       const outcome = await replica.lose(bucket, key)
       if (outcome.type === 'no-copy') throw new Refusal('not-found', `${node.name} has no copy of the key to lose`)
       if (outcome.type === 'refused')

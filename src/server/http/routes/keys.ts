@@ -144,7 +144,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
         parsed = parse(request, reply)
       } catch (error) {
         // A bad name, or a node that is not ready, is reported before a bad header.
-        throwIfRejected(service.admit(request.params.bucket, request.params.key, arrivedBeforeDrain(request.raw)))
+        throwIfRejected(service.validate(request.params.bucket, request.params.key, arrivedBeforeDrain(request.raw)))
         throw error
       }
       const fail = (error: unknown): void => void reply.send(error instanceof Error ? error : new Error(String(error)))

@@ -66,7 +66,7 @@ export function listingRoute(app: FastifyInstance, deps: ListingRouteDeps): void
       const { principal, headers, params, query } = request
       const { bucket } = params
       // A bad name, or a node that is not ready, is reported before a bad header.
-      throwIfRejected(service.admit(bucket))
+      throwIfRejected(service.validate(bucket))
       const r = readLevel(OPTIONS.r, headers, query)
       // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
       readOption(OPTIONS.sloppy, headers, query)

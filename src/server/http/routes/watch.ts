@@ -56,7 +56,7 @@ export function watchRoute(app: FastifyInstance, deps: WatchRouteDeps): void {
     const { bucket, key } = request.params
     exemptFromPacing(raw)
     // A bad name, or a node that is not ready, is reported before a bad header.
-    throwIfRejected(deps.service.admit(bucket, key))
+    throwIfRejected(deps.service.validate(bucket, key))
     refuseOtherN(deps.node, request, bucketInPath)
     readOption(OPTIONS.resolve, headers, query)
     const after = readAfter(headers, query.after)
