@@ -187,8 +187,7 @@ export class KeySpace {
     const stored = storedKey(key)
     if (value === undefined || (ttlMs !== undefined && ttlMs < 0)) return this.#delete(stored)
     const content = isHashed(stored) ? ([key, value] satisfies KeyedValue) : value
-    const ttl = ttlMs === Infinity ? null : ttlMs ? ttlOf(ttlMs) : undefined
-    const options = { ttl, contentType: contentTypeOf(content) }
+    const options = { ttl: ttlOptionOf(ttlMs), contentType: contentTypeOf(content) }
     const written = this.#connection.write((bucket) => bucket.set(stored, content, options)).then(() => true)
     return this.#pending.add(stored, written)
   }
@@ -206,4 +205,10 @@ async function keyOf(bucket: Bucket<unknown>, stored: string): Promise<string | 
 
 function entryOf(stored: string, content: unknown): KeyedValue {
   return isHashed(stored) && Array.isArray(content) ? [String(content[0]), content[1]] : [stored, content]
+}
+
+/** Null stores a value without expiry, and undefined leaves the expiry to the bucket. */
+function ttlOptionOf(ttlMs: number | undefined): ReturnType<typeof ttlOf> | null | undefined {
+  if (ttlMs === Infinity) return null
+  return ttlMs ? ttlOf(ttlMs) : undefined
 }

@@ -171,9 +171,11 @@ function refusalWithoutReopening(table: MemberTable, by: Proposer, removals: rea
 }
 
 /**
- * Whether a forced removal of all members that were to stay may make a leaving one stay instead. If the leaves were
- * agreed without the removal, the live members would drop their data and exit. That cannot happen while the transition
- * still needs the acknowledgement of the proposer, which from now on acknowledges only sets with the removal.
+ * Whether a member that is leaving may stay, because the request removes by force every member that was to remain.
+ *
+ * The danger is that the transition is committed without this removal: the leaving members would then drop their data
+ * and exit. So the transition must still need the proposer's acknowledgement. From now on, the proposer acknowledges only
+ * sets of changes that include the removal.
  */
 function mayKeepLeavingMember(table: MemberTable, proposer: string, changes: readonly Change[]): boolean {
   const areForced = changes.every((change) => change.type === 'remove' && change.isForced && change.name !== proposer)

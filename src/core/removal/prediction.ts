@@ -216,7 +216,6 @@ export function removesAllThatStay({ transitions }: MemberTable, changes: readon
  */
 export function memberThatMustStay(table: MemberTable, changes: readonly Change[]): string | null {
   const { transitions } = table
-  const { next, changes: inProgress, layouts } = transitions
   // A joining node that died before it had its data can always be removed, or the change would wait for ever. If all
   // ring members were to leave, one of them then stays.
   const removesJoiningNode = ({ type, name }: Change): boolean =>
@@ -225,25 +224,33 @@ export function memberThatMustStay(table: MemberTable, changes: readonly Change[
     !transitions.mayPropose(name) &&
     !transitions.hasAllData(name)
   if (changes.every(removesJoiningNode)) return null
-  // Whether a member may be removed depends on which others are removed with it.
-  const now = layouts.at(-1) ?? next
-  const all = [...inProgress, ...withReplacements(table, changes)]
-  const { ringMembers } = layoutAfter(now, all)
-  // The removal may take effect in the current transition or in the next.
-  const removed = removedBy(all, now)
-  const removedLater = removedBy(changes, next)
-  const isStaying = (change: Change): boolean => {
-    // Leaves that were requested on both sides of a network partition can name every member. One member must then stay,
-    // and its leave blocks no other change.
-    const wasVoid = !changes.includes(change) && next.ringMembers.some(({ name }) => name === change.name)
-    if (change.type === 'leave') return !wasVoid && ringMembers.some(({ name }) => name === change.name)
-    if (change.type !== 'remove') return false
-    if (!removed.has(change.name)) return true
-    return changes.includes(change) && !removedLater.has(change.name)
-  }
+  const mustStay = (change: Change): boolean =>
+    change.type === 'leave'
+      ? leaveCannotHappen(table, changes, change)
+      : change.type === 'remove' && removalCannotHappen(table, changes, change)
   // A new removal can invalidate an earlier one, so check those in progress too.
-  const isRemoval = changes.some(({ type }) => type === 'remove')
-  return (isRemoval ? all : changes).find(isStaying)?.name ?? null
+  const hasRemoval = changes.some(({ type }) => type === 'remove')
+  return (hasRemoval ? [...transitions.changes, ...changes] : changes).find(mustStay)?.name ?? null
+}
+
+/** Whether the member would still be in the ring after the changes in progress and the requested ones. */
+function leaveCannotHappen(table: MemberTable, requested: readonly Change[], leave: Change): boolean {
+  const { next, changes: inProgress, layouts } = table.transitions
+  const isMember = ({ name }: { readonly name: string }): boolean => name === leave.name
+  // Leaves that were requested on both sides of a network partition can name every member. One member must then stay,
+  // and its leave blocks no other change.
+  if (!requested.includes(leave) && next.ringMembers.some(isMember)) return false
+  const changes = [...inProgress, ...withReplacements(table, requested)]
+  return layoutAfter(layouts.at(-1) ?? next, changes).ringMembers.some(isMember)
+}
+
+/** Whether the removal would have no effect. That depends on which other members are removed with it. */
+function removalCannotHappen(table: MemberTable, requested: readonly Change[], removal: Change): boolean {
+  const { next, changes: inProgress, layouts } = table.transitions
+  const changes = [...inProgress, ...withReplacements(table, requested)]
+  if (!removedBy(changes, layouts.at(-1) ?? next).has(removal.name)) return true
+  // A requested removal may miss the running transition, so it must also take effect in the next one.
+  return requested.includes(removal) && !removedBy(requested, next).has(removal.name)
 }
 
 /** Returns the first name in `changes` that should be a member and is not, or null. */

@@ -397,7 +397,10 @@ export function keyIdOf({ bucket, key }: Pick<KeyName, 'bucket' | 'key'>): strin
   return `${bucket.length}:${bucket}${key}`
 }
 
-/** Refuses the increments that need their client's floor. Nothing is applied, so another primary may take them. */
+/**
+ * A rebuilding replica may not know which numbered writes a client has finished, so it cannot detect a duplicate. It
+ * refuses those increments before applying anything, and another primary can take them.
+ */
 function refuseWithoutFloors<State>(jobs: readonly Job<State>[]): void {
   for (const job of jobs) if (job.edit.needsFloors) job.end(failureOf(job, 'filling'))
 }

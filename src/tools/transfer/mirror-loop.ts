@@ -61,10 +61,13 @@ export interface MirrorParts {
 }
 
 const PAGE_KEYS = 1000
-/** The group size for keys that are read apart from the feed. It is below a page, because their size is not known. */
+/** How many keys are read from the source by name at a time. A page has more, but the source bounds its bytes. */
 const GROUP_KEYS = 100
+/** The longest time that a poll of the feed waits for a change. */
 const WAIT_MS = 5000
+/** How often the mirror checks the target's generation, and compares the keys in doubt with the source. */
 const RECHECK_MS = 1000
+/** How often the mirror tries again to copy the keys that it had to skip. */
 const RETRY_SKIPPED_MS = 60_000
 /**
  * How long the target must be fully reachable, with no new key in doubt, before the doubts are cleared. It is twice the
@@ -180,9 +183,11 @@ export class MirrorLoop {
     else await this.#copyPage()
     if (this.#pruneCursor !== undefined && this.#passes > 0) await this.#prunePage(this.#pruneCursor)
     // Two passes are needed: the first may have begun before a restart of the mirror, or before a long copy.
-    const isDone = this.#passes > 1 && this.isCaughtUp && this.#pruneCursor === undefined
-    if (!(options.once && isDone && (target.doubts.size === 0 || (this.#wholeSince === null && this.#recheckAt > 0))))
-      return true
+    const isCopied = this.#passes > 1 && this.isCaughtUp && this.#pruneCursor === undefined
+    // Doubts cannot be cleared while a member of the target is unreachable, so `--once` does not wait for them then.
+    const isTargetIncomplete = this.#wholeSince === null && this.#recheckAt > 0
+    const awaitsDoubts = target.doubts.size > 0 && !isTargetIncomplete
+    if (!options.once || !isCopied || awaitsDoubts) return true
     for (const { connection, ask } of [from, to]) await ask(connection.confirm())
     return await this.#checkGeneration()
   }

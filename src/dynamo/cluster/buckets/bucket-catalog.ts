@@ -238,7 +238,7 @@ export class BucketCatalog {
       if (after !== before) changed.push({ bucket, before, after })
     }
     if (changed.length === 0) return
-    // These marks reach the WAL before the table, which would let the keys be removed.
+    // Log these marks before the new table. Once that is durable, unmarked keys of an old generation are deleted.
     for (const { bucket, after } of changed) this.#markLeftBehind(bucket, after)
     this.#noteChanged(changed.map(({ bucket }) => bucket))
     for (const { bucket, before, after } of changed) {
