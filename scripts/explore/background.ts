@@ -190,8 +190,14 @@ export function viewAt(state: State, self: string): RemovalView {
 }
 
 function updateNotes(state: State): void {
-  for (const { name, place } of state.nodes.values())
-    if (place !== 'dead') state.update(name, { notes: updatedNotes(viewAt(state, name)) })
+  for (const { name, place, notes } of state.nodes.values())
+    if (place !== 'dead') state.update(name, { notes: notesAt(state, name, notes) })
+}
+
+/** The model has no links to dead members, so every member that a node reaches answers its probe. */
+function notesAt(state: State, name: string, notes: RemovalView['notes']): RemovalView['notes'] {
+  const view = { ...viewAt(state, name), notes }
+  return updatedNotes(view, view.reaches)
 }
 
 /**
@@ -204,7 +210,7 @@ function runChecks(state: State): boolean {
     if (awaitedRemoved(viewAt(state, name)).length === 0) continue
     if (!participants.every((member) => state.areLinked(name, member))) continue
     const collected = participants.reduce((all, one) => all.merge(state.node(one).notes), state.node(name).notes)
-    const view = { ...viewAt(state, name), notes: updatedNotes({ ...viewAt(state, name), notes: collected }) }
+    const view = { ...viewAt(state, name), notes: notesAt(state, name, collected) }
     const { needed, notes } = checkRemovals({ ...view, ring: ringIn(table), buckets: bucketsAt(state, name) })
     state.update(name, { notes })
     const awaited = awaitedRemoved(view)

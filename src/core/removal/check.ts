@@ -54,11 +54,20 @@ export function countsAsForced({ table, notes }: RemovalView, removal: MemberRem
   return isStillForced(table, removal) && !notes.has(returned(removal))
 }
 
-/** Notes the removed members that are up, and drops obsolete notes. Call it whenever the table or a link changes. */
-export function updatedNotes({ table, notes, reaches }: RemovalView): RemovalNotes {
+/** The removals whose force ends if their member returns. */
+export function forcedReplacements({ transitions }: MemberTable): readonly MemberRemoval[] {
+  return transitions.removals.filter(({ isForced, replacement }) => isForced && replacement !== undefined)
+}
+
+/**
+ * Notes the removed members that are up, and drops obsolete notes. Call it whenever the table or a link changes. Only a
+ * member that `hasAnswered` counts as returned, because the link to a dead one stays open until it times out.
+ */
+export function updatedNotes(view: RemovalView, hasAnswered: (member: string) => boolean): RemovalNotes {
+  const { table, notes, reaches } = view
   const { transitions } = table
-  const forced = transitions.removals.filter(({ isForced, replacement }) => isForced && replacement !== undefined)
-  const returns = forced.filter(({ name }) => reaches(name)).map(returned)
+  const forced = forcedReplacements(table)
+  const returns = forced.filter(({ name }) => hasAnswered(name)).map(returned)
   const up = membersToCheck(transitions).filter(reaches)
   const relevant = forced.map(returned)
   for (const name of transitions.removed)

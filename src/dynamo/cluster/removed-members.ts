@@ -93,10 +93,10 @@ export class RemovedMembers {
     return countsAsForced(this.#viewOf(table), change)
   }
 
-  /** Notes the members that have returned, and drops obsolete notes. Call it when the member table or a link changes. */
-  update(): void {
+  /** Updates the notes. Call it when the member table or a link changes, or with a member that has answered a probe. */
+  update(answered?: string): void {
     const { table } = this.#deps.membership
-    if (table) this.#keep(updatedNotes(this.#viewOf(table)))
+    if (table) this.#keep(updatedNotes(this.#viewOf(table), (member) => member === answered))
   }
 
   /** Adopts the notes of these members. Resolves with whether all that keep notes have answered. */

@@ -321,7 +321,6 @@ function buildTableExchange(
     debounceMs: heartbeatMs / 50,
     holdMs: heartbeatMs * 10,
   })
-  const returns = new ReturningMembers({ self, peers: links, membership, background, budgetMs: failureTimeoutMs })
   const removedMembers = new RemovedMembers({
     self,
     storage,
@@ -332,6 +331,14 @@ function buildTableExchange(
     pushPull,
     featureLevels,
     budgetMs,
+  })
+  const returns = new ReturningMembers({
+    self,
+    peers: links,
+    membership,
+    background,
+    onReturn: (member) => removedMembers.update(member),
+    budgetMs: failureTimeoutMs,
   })
   return { missedRollovers, pushPull, gossip, returns, removedMembers }
 }

@@ -194,6 +194,24 @@ test('a member whose link has not timed out everywhere is not taken to have retu
   expect(await ask(scenario, r1, weightOf(r0), false)).toMatchObject({ plan: { setsOff: [{ change: 'remove' }] } })
 })
 
+test('a link that has not timed out does not end the force of a replacement', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2, cluster } = scenario
+  // Below level 5, the running change takes in the removal at once.
+  await restartAtLevel(scenario, 4, r1)
+  expect((await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { n: 1 }))).type).toBe('ok')
+  for (const other of [r0, r1]) cluster.network.cut(r2.name, other.name)
+  const { membership } = r0.node!.components!
+  await cluster.time.runToCompletion(membership.propose(weightOf(r0)))
+  await cluster.time.runToCompletion(membership.propose(replacementOf(r2, true)))
+  await scenario.until(() => transitionsAt(r0).removed.has(r2.name))
+  expect(hears(r0, r2)).toBe(true)
+  cluster.destroy(r2)
+  cluster.start(cluster.add())
+  await scenario.until(() => !cluster.isChanging && !namesAt(r0).includes(r2.name))
+  expect(namesAt(r0)).toContain(SPARE)
+})
+
 test.each([5, 4])('a second replacement supersedes the first (level %i)', async (level) => {
   const scenario = await withPendingReplacement(false, level)
   const { r0, r1, r2 } = scenario
