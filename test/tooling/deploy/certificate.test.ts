@@ -1,8 +1,8 @@
 // scripts/deploy/certificate.sh, which the pages on production, Swarm and Kubernetes all use.
 
 import { spawnSync } from 'node:child_process'
-import { X509Certificate } from 'node:crypto'
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
@@ -23,8 +23,22 @@ test('a renewed certificate has the new names and the first authority', () => {
   expect(statSync(join(folder, 'ca-key.pem')).mode & 0o777).toBe(0o600)
 })
 
+test('an authority in ca.crt and ca.key renews tls.crt and tls.key', () => {
+  const folder = scratchDirectory()
+  issue(folder, 'old')
+  const names = { 'ca.pem': 'ca.crt', 'ca-key.pem': 'ca.key', 'cert.pem': 'tls.crt', 'key.pem': 'tls.key' }
+  for (const [from, to] of Object.entries(names)) renameSync(join(folder, from), join(folder, to))
+  const authority = read(folder, 'ca.crt')
+  expect(issue(folder, 'quorate').stderr).toContain('Wrote tls.crt and tls.key')
+  expect(readdirSync(folder).sort()).toEqual(Object.values(names))
+  const renewed = read(folder, 'tls.crt')
+  expect(renewed.subjectAltName).toBe('DNS:quorate')
+  expect(renewed.verify(authority.publicKey)).toBe(true)
+  expect(renewed.checkPrivateKey(createPrivateKey(readFileSync(join(folder, 'tls.key'))))).toBe(true)
+})
+
 test.each([
-  ['ca.crt', 'Rename ca.crt'],
+  ['ca.crt', 'The key of ca.crt is not here'],
   ['ca.pem', 'The key of ca.pem is not here'],
 ])('nothing is written beside a lone %s', (file, message) => {
   const folder = scratchDirectory()
