@@ -160,6 +160,7 @@ test('dev passes tokens and TLS on to its nodes, which forward a change of links
   const url = `https://127.0.0.1:${port}`
   expect(output).toContain(`ready node-0 ${url} `)
   expect(output).toContain('Authorization: Bearer $QUORATE_TOKEN')
+  expect(output).toContain(`redis-cli --tls --cacert ${env.QUORATE_TLS_CA} `)
   await untilLinks(url, env, [null, true])
   const client = new Client(url, { connect: { ca } })
   onTestFinished(() => client.destroy())

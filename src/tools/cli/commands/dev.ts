@@ -363,8 +363,12 @@ function tryNext(
   const kept = memory ? 'in memory only' : `in ${shortPath(resolve(last?.plan.logFile ?? '', '..'))}`
   const authFile = settingOf(last?.plan.args ?? [], '--auth-file', env['QUORATE_AUTH_FILE'])
   const certificate = settingOf(last?.plan.args ?? [], '--tls-cert', env['QUORATE_TLS_CERT'])
-  const curl = `curl${certificate === null ? '' : ` --cacert ${shellWord(certificate)}`}${authFile === null ? '' : ' -H "Authorization: Bearer $QUORATE_TOKEN"'}`
-  const redis = `redis-cli${certificate === null ? '' : ` --tls --cacert ${shellWord(certificate)}`}${authFile === null ? '' : ' -a "$QUORATE_TOKEN"'}`
+  // redis-cli trusts a certificate as its own authority only if it is self-signed. The variable can also hold PEM text.
+  const authority = env['QUORATE_TLS_CA'] ?? ''
+  const trusted =
+    certificate === null || authority === '' || authority.includes('-----BEGIN ') ? certificate : authority
+  const curl = `curl${trusted === null ? '' : ` --cacert ${shellWord(trusted)}`}${authFile === null ? '' : ' -H "Authorization: Bearer $QUORATE_TOKEN"'}`
+  const redis = `redis-cli${trusted === null ? '' : ` --tls --cacert ${shellWord(trusted)}`}${authFile === null ? '' : ' -a "$QUORATE_TOKEN"'}`
   const sentinels = nodes.flatMap(({ plan }) => Number(settingOf(plan.args, '--sentinel-port', undefined)) || [])
   const isRefusing = settingOf(last?.plan.args ?? [], '--new-buckets', env['QUORATE_NEW_BUCKETS']) === 'refuse'
   const creating = isRefusing ? `  ${curl} -X PUT ${url(0)}/v1/buckets/greetings -d '{"conflict": "lww"}'\n` : ''
