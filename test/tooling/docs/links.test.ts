@@ -7,7 +7,12 @@ import { PROJECT_ROOT } from '../../../scripts/release/checkout.ts'
 import { anchorsOf, linksOf } from './markdown.ts'
 
 /** Released files name these paths. Each page only links to the present one. */
-const FORWARDING_PAGES = ['docs/monitoring.md', 'docs/swarm.md']
+const FORWARDING_PAGES = [
+  'docs/guides/testing-merges.md',
+  'docs/monitoring.md',
+  'docs/operations/proxy.md',
+  'docs/swarm.md',
+]
 
 const read = (file: string): string => readFileSync(join(PROJECT_ROOT, file), 'utf8')
 const pages = globSync(['*.md', '{docs,examples,scripts,src,test}/**/*.md'], { cwd: PROJECT_ROOT })
