@@ -1,7 +1,6 @@
 // Runs `quorate import`, `export`, `backup` or `restore` as a process, and reads its summary and its resource usage.
 
 import { type ChildProcess, execFile } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import type { NodeProcess } from './node-process.ts'
 
@@ -61,11 +60,4 @@ function resultOf({ stdout, stderr }: { readonly stdout: string; readonly stderr
     peakBytes: 1024 * maxRSS,
     cpuMicros: userCPUTime + systemCPUTime,
   }
-}
-
-/** Writes a file for `quorate import`, with records of about 100 bytes that are numbered from `first`. */
-export function writeRecords(file: string, first: number, count: number): void {
-  const line = (at: number): string =>
-    `{"key":"user:${at}","value":{"name":"User ${at}","email":"user${at}@example.com","visits":${at % 1000}}}\n`
-  writeFileSync(file, Array.from({ length: count }, (_, at) => line(first + at)).join(''))
 }
