@@ -24,7 +24,7 @@ const WAL = { share: 1 / 4, memoryShareMax: 1 / 2 }
 /** The largest fraction of its memory that a node with values on disk spends on hints. */
 export const DISK_HINT_SHARE_MAX: number = 1 / 16
 /**
- * The CPU time that reading a value from disk adds to a request (docs/reference/performance.md). It counts once for
+ * The CPU time that reading a value from disk adds to a request (scripts/bench/results.md). It counts once for
  * each request, because only one replica reads the value.
  */
 export const DISK_READ_SECONDS = 130e-6

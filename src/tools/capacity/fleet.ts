@@ -8,13 +8,13 @@
 
 import { RESULT_WINDOW_MS } from '../../core/atomic/result-window.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
-import { fairShares, type RingMember } from '../../core/ring/shares.ts'
+import { fairShares } from '../../core/ring/shares.ts'
 import type { Demand } from './demand.ts'
 import { DISK_READ_SECONDS, type DiskValues, diskValuesOf, keysOf, residentBytesOf, spaceFor } from './disk-values.ts'
 import { cachedItemBytes, type Eviction } from './eviction.ts'
 import { type HotKey, hotKeyLoad, type Placement, type RequestLoad } from './hot-key.ts'
 import type { NodeLoad } from './machine.ts'
-import { costFor, type CostModel, requestCost } from './measured.ts'
+import { costFor, type CostModel, requestCost, requestCostsAt } from './measured.ts'
 import { copiesLeft, ringMembersOf, type Safety } from './safety.ts'
 import { readTraffic, writeTraffic } from './traffic.ts'
 
@@ -50,10 +50,29 @@ export interface FleetLoad extends NodeLoad {
 /** The default number of partitions (Q). */
 export const PARTITIONS = 1024
 
-/** The fraction of all items that the fullest node stores. */
-export function largestShare(ringMembers: readonly RingMember[], copies: number): number {
+/**
+ * The results of `largestShareIn`. A plan tries every size of cluster, and so does each of its alternatives. There is an
+ * entry for each way to lose the tolerated nodes from each size, which makes a few thousand at most.
+ */
+const largestShares = new Map<string, number>()
+
+/** The fraction of all items that the fullest node stores, given the number of nodes in each zone. */
+function largestShareIn(sizes: readonly number[], copies: number): number {
+  const name = `${copies} in ${String(sizes)}`
+  const known = largestShares.get(name)
+  if (known !== undefined) return known
+  const ringMembers = sizes.flatMap((size, zone) =>
+    ringMembersOf(size, 1).map((ringMember) => ({ ...ringMember, zone: `${zone}` })),
+  )
   const shares = fairShares(ringMembers, PARTITIONS, Math.min(copies, ringMembers.length))
-  return Math.max(...shares.map(({ max }) => max)) / PARTITIONS
+  const largest = Math.max(...shares.map(({ max }) => max)) / PARTITIONS
+  largestShares.set(name, largest)
+  return largest
+}
+
+/** The fraction of all items that the fullest node stores. */
+export function largestShare(fleet: Fleet): number {
+  return largestShareWithout(fleet, 0)
 }
 
 /**
@@ -62,14 +81,8 @@ export function largestShare(ringMembers: readonly RingMember[], copies: number)
  */
 export function largestShareWithout(fleet: Fleet, lost: number): number {
   const sizes = Array.from({ length: fleet.zones }, (_, zone) => Math.ceil((fleet.nodes - zone) / fleet.zones))
-  let largest = 0
-  for (const left of remainders(sizes, Math.min(lost, fleet.nodes - 1))) {
-    const ringMembers = left.flatMap((size, zone) =>
-      ringMembersOf(size, 1).map((ringMember) => ({ ...ringMember, zone: `${zone}` })),
-    )
-    largest = Math.max(largest, largestShare(ringMembers, fleet.copies))
-  }
-  return largest
+  const remaining = remainders(sizes, Math.min(lost, fleet.nodes - 1))
+  return Math.max(...remaining.map((left) => largestShareIn(left, fleet.copies)))
 }
 
 /** Every combination of zone sizes that can remain after losing up to `lost` nodes. Zones differ only in size. */
@@ -107,7 +120,7 @@ export function loadOf(
   memoryBytesMax: number = Infinity,
 ): (demand: Demand) => FleetLoad {
   const { safety, costModel, isDurable, eviction, hotKey, coreSpeed = 1 } = params
-  const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)
+  const share = largestShare(fleet)
   const shareAfter = largestShareWithout(fleet, safety.loseNodes)
   const placement = placementOf(fleet, safety)
   // A node's part of the requests is proportional to its share of the data.
@@ -127,7 +140,7 @@ export function loadOf(
     const hotWrites = demand.writesPerSecond * (hotKey?.writeShare ?? 0)
     const writesPerSecond = demand.writesPerSecond - hotWrites
     const spread = requestLoad(fleet, { ...demand, readsPerSecond, writesPerSecond }, params, part)
-    const hot = hotKey && hotKeyLoad(hotKey, demand, placement, costModel)
+    const hot = hotKey && hotKeyLoad(hotKey, demand, placement, costModel, fleet.nodes)
     const diskReads = part * readsPerSecond * onDisk.share
     return {
       diskValues: onDisk.share === 0 ? null : { ...onDisk, readsPerSecond: diskReads },
@@ -191,7 +204,8 @@ function requestLoad(
   { safety, costModel }: FleetParams,
   part: number,
 ): RequestLoad {
-  const { writeCpu, readCpu, frameBytes, clientBytes } = costModel
+  const { frameBytes, clientBytes } = costModel
+  const { writeCpu, readCpu } = requestCostsAt(costModel, nodes)
   const r = effectiveQuorum(safety.r, copies)
   const path = { nodes, copies, itemBytes }
   const between =

@@ -5,7 +5,7 @@
 
 import type { Demand } from './demand.ts'
 import type { NodeLoad } from './machine.ts'
-import { costFor, type CostModel, MEASURED_COPIES, MEASURED_ROWS, requestCost } from './measured.ts'
+import { costFor, type CostModel, MEASURED_COPIES, MEASURED_ROWS, requestCost, requestCostsAt } from './measured.ts'
 
 export interface HotKey {
   /** The fractions of all reads and of all writes that go to the key. */
@@ -69,16 +69,24 @@ function roundsPerSecondMax({ localCacheMs, writeShare }: HotKey, demand: Demand
   return Math.min(ROUNDS_PER_SECOND_MAX, 1000 / localCacheMs + writeShare * demand.writesPerSecond)
 }
 
-export function hotKeyLoad(hotKey: HotKey, demand: Demand, placement: Placement, costModel: CostModel): RequestLoad {
-  const { readCpu, frameBytes, clientBytes } = costModel
+export function hotKeyLoad(
+  hotKey: HotKey,
+  demand: Demand,
+  placement: Placement,
+  costModel: CostModel,
+  nodes: number,
+): RequestLoad {
+  const { frameBytes, clientBytes } = costModel
+  // A round of replica requests costs more in a larger cluster, but a read that joins one does not.
+  const { readCpu } = requestCostsAt(costModel, nodes)
   const { itemBytes } = demand
   const { readsPerSecond, writesPerSecond, replicaReads } = hotKeyRates(hotKey, demand, placement)
   const coordinated = readsPerSecond / placement.serving
   const rounds = Math.min(coordinated, roundsPerSecondMax(hotKey, demand))
   const answered = replicaReads.cached ?? replicaReads.coalesced
   const sharedMicroseconds = MEASURED_ROWS[replicaReads.cached === null ? 'hot-get' : 'hot-cached-get']
-  const speedup = MEASURED_ROWS['http-get-64'] / sharedMicroseconds
-  const sharedCost = requestCost(readCpu, MEASURED_COPIES.read, itemBytes) / speedup
+  const speedup = MEASURED_ROWS['http-get-96'] / sharedMicroseconds
+  const sharedCost = requestCost(costModel.readCpu, MEASURED_COPIES.read, itemBytes) / speedup
   const write = hotWriteCost(itemBytes, placement.copies, costModel)
   return {
     cores:
@@ -93,7 +101,10 @@ export function hotKeyLoad(hotKey: HotKey, demand: Demand, placement: Placement,
   }
 }
 
-/** The load of one write per second on the replica that also coordinates it and sends it to the others. */
+/**
+ * The load of one write per second on the replica that also coordinates it and sends it to the others. These writes all
+ * go to the same peers, so they cost as much in any cluster as on three nodes.
+ */
 export function hotWriteCost(itemBytes: number, copies: number, costModel: CostModel): RequestLoad {
   const { writeCpu, frameBytes, clientBytes } = costModel
   return {

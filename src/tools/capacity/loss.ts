@@ -8,7 +8,6 @@ import { largestShare, largestShareWithout, PARTITIONS, waitingItems } from './f
 import { HINT_BYTES_MAX, processBudget } from './machine.ts'
 import { costFor } from './measured.ts'
 import type { CapacityPlan, CapacityQuery } from './plan.ts'
-import { ringMembersOf } from './safety.ts'
 
 /**
  * The range of a duration, in seconds. `calm` applies under a light load, when repair never pauses. `busy` applies
@@ -58,7 +57,7 @@ const PAGE_WAIT_SECONDS = 0.006
 export function lossOfOne({ fleet, demand, limits, cache, diskValues }: CapacityPlan, query: CapacityQuery): NodeLoss {
   const { costModel, isDurable, safety } = query
   const { itemBytes } = demand
-  const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)
+  const share = largestShare(fleet)
   const shareAfter = largestShareWithout(fleet, 1)
   const stored = cache?.items ?? demand.items
   const held = share * stored

@@ -1,7 +1,9 @@
-// The measured cost of a record and of a request. `npm run bench -- requests all --write` measures the requests, and
-// rewrites their figures in this file. `npm run torture -- ageing --bundle` measures the process overhead, and
-// `npm run bench -- sizing` the rest. A test holds these figures equal to those of `docs/reference/performance.md`.
+// The measured cost of a record and of a request. CPU times are those of the reference core, which is that of the
+// machine on `docs/reference/performance.md`. `npm run bench -- requests all --write` measures the requests, and
+// rewrites their figures in both files. `npm run torture -- ageing --bundle` measures the process overhead, and
+// `npm run bench -- sizing` the rest.
 
+import { type Growth, growthFactor, growthOf } from './growth.ts'
 import { READ_ALL_RATE } from './traffic.ts'
 
 /** A linear cost: a fixed amount per record, plus an amount per byte of key and value. */
@@ -23,9 +25,11 @@ export interface CostModel {
   readonly diskFactor: number
   /** Write amplification: the bytes that a replica writes to disk for each byte of key and value in a write. */
   readonly diskWriteFactor: number
-  /** CPU seconds summed over all nodes, for a durable write and for a read. */
+  /** CPU seconds summed over all nodes, for a durable write and for a read in a cluster of three. */
   readonly writeCpu: RequestCost
   readonly readCpu: RequestCost
+  /** How those two costs rise in a larger cluster. */
+  readonly growth: { readonly write: Growth; readonly read: Growth }
   /** Peer traffic in bytes per remote replica, excluding key and value. */
   readonly frameBytes: { readonly write: number; readonly read: number }
   /** HTTP bytes of request and response, excluding the value. */
@@ -38,53 +42,66 @@ export interface CostModel {
   readonly processBytes: number
 }
 
-/** The CPU microseconds of one operation, summed over three nodes, by benchmark row. */
+/** The CPU microseconds of one operation, summed over all nodes, by benchmark row. */
 export const MEASURED_ROWS = {
-  'http-get-64': 269,
-  'http-put-64': 489,
-  'pipelined-lww-get': 34.9,
-  'pipelined-lww-put': 133,
-  'large-get': 294,
-  'large-put': 1640,
-  'hot-get': 240,
-  'hot-cached-get': 136,
+  'http-get-96': 85.3,
+  'http-put-96': 203,
+  'size-12-get-384': 327,
+  'size-12-put-384': 600,
+  'size-12-get-1': 2374,
+  'size-12-put-1': 4937,
+  'pipelined-lww-get': 14.7,
+  'pipelined-lww-put': 59,
+  'large-get': 104,
+  'large-put': 552,
+  'hot-get': 141,
+  'hot-cached-get': 41.5,
 }
 /**
- * Converts the CPU times above to those of the planner's reference core, an AMD EPYC, so that a plan does not change
- * with the machine that ran the benchmark. It is the CPU time of etcd and Redis on the reference core, divided by their
- * CPU time on that machine.
+ * The planner allows this multiple of a request's measured CPU time. A node of a plan is not saturated, so fewer of its
+ * requests share a message, and the benchmark's short turns leave out most background work.
  */
-export const REFERENCE_CORE_SHARE = 0.6
+export const CPU_MARGIN = 1.3
 /** The bytes of one operation between the client and its node, and between the nodes. */
 export const MEASURED_TRAFFIC = {
-  'http-get-64': { clientBytes: 792, peerBytes: 43.5 },
-  'http-put-64': { clientBytes: 717, peerBytes: 347 },
+  'http-get-96': { clientBytes: 797, peerBytes: 36 },
+  'http-put-96': { clientBytes: 711, peerBytes: 350 },
 }
 /** The replicas that those reads and writes reached, and the sizes of their keys and values. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
 const BYTES = { key: 11, value: 100, largeValue: 8192 }
 
-type RowName = keyof typeof MEASURED_ROWS
-
 /**
- * Splits the measured CPU time of a request between the coordinator and the replicas. A pipelined command costs about
- * as much as the replicas' work alone, so the extra cost of an HTTP request is counted for the coordinator.
+ * Splits the CPU time of a request between the coordinator and the replicas. A pipelined command costs about as much as
+ * the replicas' work alone, so the extra cost of an HTTP request is counted for the coordinator.
  */
-function cpuOf(single: RowName, large: RowName, pipelined: RowName, copies: number): RequestCost {
-  const seconds = (row: RowName): number => (MEASURED_ROWS[row] * REFERENCE_CORE_SHARE) / 1e6
-  const perByte = Math.max(0, seconds(large) - seconds(single)) / (BYTES.largeValue - BYTES.value) / copies
-  const once = { each: seconds(single) - seconds(pipelined), perByte: 0 }
-  return { once, copy: { each: seconds(pipelined) / copies, perByte } }
+function cpuOf(operation: 'get' | 'put', copies: number): RequestCost {
+  const rows = MEASURED_ROWS
+  const single = rows[`http-${operation}-96`]
+  const replicaShare = Math.min(1, rows[`pipelined-lww-${operation}`] / single)
+  const seconds = (CPU_MARGIN * single) / 1e6
+  const perByte = Math.max(0, rows[`large-${operation}`] - single) / 1e6 / (BYTES.largeValue - BYTES.value) / copies
+  return {
+    once: { each: seconds * (1 - replicaShare), perByte: 0 },
+    copy: { each: (seconds * replicaShare) / copies, perByte },
+  }
 }
 
-const { 'http-get-64': read, 'http-put-64': write } = MEASURED_TRAFFIC
+function measuredGrowth(operation: 'get' | 'put'): Growth {
+  const rows = MEASURED_ROWS
+  const [onThree, onTwelve] = [rows[`http-${operation}-96`], rows[`size-12-${operation}-384`]]
+  return growthOf(CPU_MARGIN * onThree, { nodes: 12, cost: CPU_MARGIN * onTwelve }, rows[`size-12-${operation}-1`])
+}
+
+const { 'http-get-96': read, 'http-put-96': write } = MEASURED_TRAFFIC
 
 export const MEASURED: CostModel = {
   memory: { each: 32, perByte: 1.1 },
   diskFactor: 1.7,
   diskWriteFactor: 3,
-  writeCpu: cpuOf('http-put-64', 'large-put', 'pipelined-lww-put', MEASURED_COPIES.write),
-  readCpu: cpuOf('http-get-64', 'large-get', 'pipelined-lww-get', MEASURED_COPIES.read),
+  writeCpu: cpuOf('put', MEASURED_COPIES.write),
+  readCpu: cpuOf('get', MEASURED_COPIES.read),
+  growth: { write: measuredGrowth('put'), read: measuredGrowth('get') },
   // The coordinator was one of three replicas: it sent each write to two others, and asked for digests instead of
   // values.
   frameBytes: {
@@ -95,6 +112,15 @@ export const MEASURED: CostModel = {
   restart: { each: 4e-6, perByte: 5e-9 },
   rebuild: { each: 12e-6, perByte: 20e-9 },
   processBytes: 280e6,
+}
+
+/** The costs of requests in a cluster of this size. The cost of a byte does not depend on the size. */
+export function requestCostsAt(costs: CostModel, nodes: number): Pick<CostModel, 'writeCpu' | 'readCpu'> {
+  const grown = ({ once, copy }: RequestCost, growth: Growth): RequestCost => {
+    const factor = growthFactor(growth, nodes)
+    return { once: { ...once, each: factor * once.each }, copy: { ...copy, each: factor * copy.each } }
+  }
+  return { writeCpu: grown(costs.writeCpu, costs.growth.write), readCpu: grown(costs.readCpu, costs.growth.read) }
 }
 
 export function costFor(cost: Cost, bytes: number): number {

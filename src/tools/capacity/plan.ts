@@ -69,37 +69,14 @@ export function planFor(query: CapacityQuery): Answer {
   if (copies === null) return { type: 'no-copies' }
   if (nodes !== null) return { type: 'plan', plan: checked(query, { nodes, zones: Math.min(zones, nodes), copies }) }
   // Zones are of equal size, because the extra nodes of a larger zone would add almost no capacity.
-  const fleetOf = (inZone: number): Fleet => ({ nodes: inZone * zones, zones, copies })
-  const planOf = (inZone: number): Answer => ({ type: 'plan', plan: checked(query, fleetOf(inZone)) })
-  const does = (inZone: number): boolean => {
-    const fleet = fleetOf(inZone)
+  // Requests cost more in a larger cluster, so a size may fail although a smaller one suffices. Every size is tried.
+  for (let inZone = Math.ceil(copies / zones); inZone * zones <= NODES_MAX; inZone++) {
+    const fleet = { nodes: inZone * zones, zones, copies }
     // A replication factor that the caller chose may be too small for any cluster. The plan then reports that.
     const isSafe = query.copies !== null || keepsQuorums(ringMembersOf(fleet.nodes, zones), copies, safety)
-    return isSafe && supports(query, fleet)(query.months)
+    if (isSafe && supports(query, fleet)(query.months)) return { type: 'plan', plan: checked(query, fleet) }
   }
-  let enough = Math.ceil(copies / zones)
-  // While most nodes hold a copy of every item, adding a node can increase each node's traffic, so search linearly.
-  for (; enough * zones < 2 * copies; enough++) if (does(enough)) return planOf(enough)
-  const most = Math.floor(NODES_MAX / zones)
-  // Every added node sends the replicas of a hot key more reads, so the sizes that suffice may lie between two that
-  // fail.
-  if ((query.hotKey?.readShare ?? 0) > 0) {
-    for (; enough <= most; enough++) if (does(enough)) return planOf(enough)
-    return { type: 'no-nodes' }
-  }
-  // From here on the load per node falls with every added node, so double the size and then bisect.
-  let tooFew = enough - 1
-  while (!does(enough)) {
-    if (enough >= most) return { type: 'no-nodes' }
-    tooFew = enough
-    enough = Math.min(2 * enough, most)
-  }
-  while (enough - tooFew > 1) {
-    const middle = (tooFew + enough) >> 1
-    if (does(middle)) enough = middle
-    else tooFew = middle
-  }
-  return planOf(enough)
+  return { type: 'no-nodes' }
 }
 
 function checked(query: CapacityQuery, fleet: Fleet): CapacityPlan {

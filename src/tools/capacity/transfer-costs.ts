@@ -1,8 +1,8 @@
-// The measured costs of a backup and a restore. `npm run bench -- transfer --costs --write` rewrites the figures.
+// The measured costs of a backup and a restore. `npm run bench -- transfer --write` rewrites the figures.
 
 import type { Cost } from './measured.ts'
 
-/** CPU microseconds on the benchmark's machine. `nodes` is the sum over three nodes that hold three copies. */
+/** CPU microseconds on the reference core. `nodes` is the sum over three nodes that hold three copies. */
 export interface TransferCost {
   readonly command: Cost
   readonly nodes: Cost
@@ -11,8 +11,8 @@ export interface TransferCost {
 export type TransferCosts = Readonly<Record<`${'backup' | 'restore'}-${'siblings' | 'atomic'}`, TransferCost>>
 
 export const TRANSFER_COSTS: TransferCosts = {
-  'backup-siblings': { command: { each: 6.4, perByte: 0.051 }, nodes: { each: 24, perByte: 0.072 } },
-  'restore-siblings': { command: { each: 66, perByte: 0.075 }, nodes: { each: 220, perByte: 0.17 } },
-  'backup-atomic': { command: { each: 6.6, perByte: 0.044 }, nodes: { each: 28, perByte: 0.05 } },
-  'restore-atomic': { command: { each: 68, perByte: 0.098 }, nodes: { each: 200, perByte: 0.14 } },
+  'backup-siblings': { command: { each: 3.8, perByte: 0.031 }, nodes: { each: 14, perByte: 0.043 } },
+  'restore-siblings': { command: { each: 40, perByte: 0.045 }, nodes: { each: 130, perByte: 0.1 } },
+  'backup-atomic': { command: { each: 4, perByte: 0.026 }, nodes: { each: 17, perByte: 0.03 } },
+  'restore-atomic': { command: { each: 41, perByte: 0.059 }, nodes: { each: 120, perByte: 0.084 } },
 }

@@ -5,7 +5,7 @@
 // measured.
 
 import { PARTITIONS } from './fleet.ts'
-import { type Cost, costFor, MEASURED_COPIES, REFERENCE_CORE_SHARE } from './measured.ts'
+import { type Cost, costFor, MEASURED_COPIES } from './measured.ts'
 import type { CapacityPlan, CapacityQuery } from './plan.ts'
 import { TRANSFER_COSTS, type TransferCost, type TransferCosts } from './transfer-costs.ts'
 
@@ -34,7 +34,7 @@ export function backupPlanOf(
   const bytes = items * demand.itemBytes
   const copies = Math.min(fleet.copies, fleet.nodes)
   const cpuSeconds = (micros: Cost): number =>
-    (items * costFor(micros, demand.itemBytes) * REFERENCE_CORE_SHARE) / 1e6 / (query.coreSpeed ?? 1)
+    (items * costFor(micros, demand.itemBytes)) / 1e6 / (query.coreSpeed ?? 1)
   const linkSeconds = bytes / limits.networkBytesPerSecond
 
   // The replica that sends a page does most of the nodes' work, and large partitions are read one at a time.

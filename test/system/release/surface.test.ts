@@ -13,7 +13,7 @@ import { MESSAGES } from '../../../src/support/protocol/message-table.ts'
 /** The metrics client reads these from /proc. */
 const LINUX_ONLY = /^process_(open_fds|max_fds|virtual_memory_bytes|heap_bytes) /
 /** This field is null if the planned nodes have room for all hints, which depends on the measured costs. It must exist. */
-const NULLABLE = /(?<=^quorate plan-capacity --items 1M .*\.hintSeconds): number$/
+const NULLABLE = /(?<=^quorate plan-capacity (?:--items 1M|--use-case cache) .*\.hintSeconds): number$/
 /** The changes that the changelog lists, by the release whose recording they contradict. */
 const CHANGED: Readonly<Record<string, RegExp>> = {
   // A refused transaction answers an array, and a cache (database 1) runs the commands that it refused. Step 18 reads what one of them writes.

@@ -1,10 +1,12 @@
 // A capacity query that can be checked by hand: it has round numbers and uses one resource at a time.
 
+import type { Growth } from '../../../src/tools/capacity/growth.ts'
 import type { Cost, CostModel } from '../../../src/tools/capacity/measured.ts'
 import type { CapacityQuery } from '../../../src/tools/capacity/plan.ts'
 
 export const GIB: number = 2 ** 30
 const FREE: Cost = { each: 0, perByte: 0 }
+export const LEVEL: Growth = { factorMax: 1, halfwayNodes: 0 }
 
 /** Only memory has a cost: key, value and 100 bytes per copy. */
 export const COST_MODEL: CostModel = {
@@ -13,6 +15,7 @@ export const COST_MODEL: CostModel = {
   diskWriteFactor: 0,
   writeCpu: { once: FREE, copy: FREE },
   readCpu: { once: FREE, copy: FREE },
+  growth: { write: LEVEL, read: LEVEL },
   frameBytes: { write: 0, read: 0 },
   clientBytes: { write: 0, read: 0 },
   restart: FREE,

@@ -4,31 +4,50 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import {
   type Cost,
+  CPU_MARGIN,
   MEASURED,
   MEASURED_ROWS,
   MEASURED_TRAFFIC,
-  REFERENCE_CORE_SHARE,
   requestCost,
 } from '../../../src/tools/capacity/measured.ts'
+import type { CapacityPlan } from '../../../src/tools/capacity/plan.ts'
 import { runCli } from '../cli/fake-node.ts'
 
 const page = (name: string): string => readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url), 'utf8')
 const performance = page('reference/performance') + page('../scripts/bench/results')
 const numbersIn = (text = ''): number[] =>
   (text.match(/\d[\d,]*(?:\.\d+)?/g) ?? []).map((digits) => Number(digits.replaceAll(',', '')))
-/** The figures of a table's row, without their spreads. */
-const row = (label: string): number[] =>
-  numbersIn(
-    performance
-      .split(`\n| ${label} |`)[1]
-      ?.split('\n')[0]
-      ?.replace(/±\d+%/g, ''),
-  )
+/** The cells of a table's row after its label, without their spreads. */
+const cellsOf = (label: string): string[] =>
+  (performance.split(`\n| ${label} | `)[1]?.split(' |\n')[0] ?? '').replace(/ ±\d+%/g, '').split(' | ')
+const row = (label: string): number[] => numbersIn(cellsOf(label).join(' '))
 const planned = async (options: string): Promise<string> =>
   (await runCli(['plan-capacity', ...options.trim().split(/[\s\\]+/)])).stdout
 
+/** The label of each row in its table, and the column of its CPU time. */
+const CELLS: Record<keyof typeof MEASURED_ROWS, readonly [label: string, column: number]> = {
+  'http-get-96': ['3', 0],
+  'http-put-96': ['3', 1],
+  'size-12-get-384': ['12', 0],
+  'size-12-put-384': ['12', 1],
+  'size-12-get-1': ['12, one caller in all', 0],
+  'size-12-put-1': ['12, one caller in all', 1],
+  'pipelined-lww-get': ['Redis | Reads, 1,024 in flight', 0],
+  'pipelined-lww-put': ['Redis | Writes, 1,024 in flight', 0],
+  'large-get': ['`large-get`', 0],
+  'large-put': ['`large-put`', 0],
+  'hot-get': ['`hot-get`', 0],
+  'hot-cached-get': ['`hot-cached-get`', 0],
+}
+
 test.each(Object.entries(MEASURED_ROWS))('the planner has the CPU time of the row %s', (name, cpuMicroseconds) => {
-  expect(row(`\`${name}\``)[0]).toBe(cpuMicroseconds)
+  const [label, column] = CELLS[name as keyof typeof CELLS]
+  const cell = cellsOf(label)[column] ?? ''
+  // The performance page has two digits and shows an unsteady figure as a range. The other page says "varies".
+  const expected = label.startsWith('`') ? cpuMicroseconds : Number(cpuMicroseconds.toPrecision(2))
+  const [least = NaN, most = least] = cell === 'varies' ? [0, Infinity] : numbersIn(cell)
+  expect(expected).toBeGreaterThanOrEqual(least)
+  expect(expected).toBeLessThanOrEqual(most)
 })
 
 test.each(Object.entries(MEASURED_TRAFFIC))('the planner has the traffic of the row %s', (name, traffic) => {
@@ -36,15 +55,16 @@ test.each(Object.entries(MEASURED_TRAFFIC))('the planner has the traffic of the 
 })
 
 test.each([
-  ['http-get-64', MEASURED.readCpu, 2],
-  ['http-put-64', MEASURED.writeCpu, 3],
-] as const)("the coordinator's and the replicas' costs add up to the row %s", (name, cost, copies) => {
+  ['http-get-96', MEASURED.readCpu, 2],
+  ['http-put-96', MEASURED.writeCpu, 3],
+] as const)("the coordinator's and the replicas' costs add up to the row %s and the margin", (name, cost, copies) => {
   expect(Math.min(cost.once.each, cost.copy.each)).toBeGreaterThan(0)
-  expect(requestCost(cost, copies, 0) * 1e6).toBeCloseTo(MEASURED_ROWS[name] * REFERENCE_CORE_SHARE)
+  expect(requestCost(cost, copies, 0) * 1e6).toBeCloseTo(MEASURED_ROWS[name] * CPU_MARGIN)
 })
 
-test('the page states the share by which the planner scales those rows', () => {
-  expect(performance).toContain(`multiplies these CPU times by ${REFERENCE_CORE_SHARE}`)
+test('the manual states the margin', () => {
+  expect(page('operations/capacity')).toContain(`allows ${CPU_MARGIN} times`)
+  expect(page('operations/capacity')).toContain(`by ${CPU_MARGIN}, `)
 })
 
 test('the planner has the process overhead of a node after long use', () => {
@@ -72,11 +92,12 @@ test.each([
 test.each([
   ['hot-get', ''],
   ['hot-cached-get', '--r 1 --local-cache 100ms'],
-] as const)('the planner advises as many nodes for a hot key as the row %s needs', async (name, options) => {
-  // The load is that of a little over nine nodes at 0.7 cores, which leaves room for their rounds of replica requests.
-  const reads = Math.round((9.1 * 0.7 * 1e6) / (MEASURED_ROWS[name] * REFERENCE_CORE_SHARE))
-  const hotKey = '--items 1000 --value-size 100 --writes 0 --peak 1 --lose-nodes 0 --n 3 --hot-reads 100%'
-  expect(numbersIn(await planned(`${hotKey} --reads ${reads} ${options}`))[0]).toBe(10)
+] as const)('the planned CPU time of a hot read is one to two times that of the row %s', async (name, options) => {
+  const hotKey = '--items 1000 --value-size 100 --writes 0 --peak 1 --lose-nodes 0 --n 3 --hot-reads 100% --nodes 3'
+  const { plan } = JSON.parse(await planned(`${hotKey} --reads 30000 --json ${options}`)) as { plan: CapacityPlan }
+  const ratio = (3 * plan.load.cores * 1e6) / 30_000 / MEASURED_ROWS[name]
+  expect(ratio).toBeGreaterThanOrEqual(1)
+  expect(ratio).toBeLessThanOrEqual(2)
 })
 
 test('the examples print what the manual shows', async () => {

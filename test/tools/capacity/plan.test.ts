@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { MEASURED } from '../../../src/tools/capacity/measured.ts'
 import { type CapacityPlan, planFor, type CapacityQuery, type Resource } from '../../../src/tools/capacity/plan.ts'
-import { COST_MODEL, GIB, QUESTION } from './example.ts'
+import { COST_MODEL, GIB, LEVEL, QUESTION } from './example.ts'
 
 function planOf(query: CapacityQuery): CapacityPlan {
   const answer = planFor(query)
@@ -36,6 +36,24 @@ describe('examples that can be checked by hand', () => {
     expect(plan.fleet.nodes).toBe(4)
     expect(plan.load.cores).toBeCloseTo(2 / 3, 2)
     expect(plan.tightest).toBe('cores')
+  })
+
+  it('CPU: finds a size that suffices although the next ones do not', () => {
+    const writeCpu = { once: { each: 100e-6, perByte: 0 }, copy: { each: 0, perByte: 0 } }
+    const growth = { write: { factorMax: 10, halfwayNodes: 9 }, read: LEVEL }
+    const queryAt = (writesPerSecond: number): CapacityQuery => ({
+      ...QUESTION,
+      useCase: { ...QUESTION.useCase, items: 1000, valueBytes: 0, writesPerSecond },
+      ...{ copies: 3, safety: { ...QUESTION.safety, loseNodes: 0 }, costModel: { ...COST_MODEL, writeCpu, growth } },
+    })
+    // A write takes 100 µs on three nodes, 190 µs on four and 550 µs on twelve.
+    expect(planOf(queryAt(20_000)).fleet.nodes).toBe(3)
+    expect(planOf({ ...queryAt(20_000), nodes: 4 })).toMatchObject({
+      fits: false,
+      load: { cores: expect.closeTo(0.95) as number },
+    })
+    expect(planOf({ ...queryAt(20_000), nodes: 12 }).load.cores).toBeCloseTo(11 / 12)
+    expect(planOf(queryAt(22_000)).fleet.nodes).toBeGreaterThan(12)
   })
 
   it('network: reads send values to clients, and between nodes if the coordinator has no copy', () => {
@@ -119,7 +137,7 @@ describe('properties', () => {
     return answer.type === 'plan' ? answer.plan.fleet.nodes : Infinity
   }
 
-  it('the recommended cluster passes the check, and a smaller one does not', () => {
+  it('the recommended cluster passes the check, and no smaller one does', () => {
     fc.assert(
       fc.property(questions, (query) => {
         const answer = planFor(query)
@@ -131,10 +149,10 @@ describe('properties', () => {
         for (const resource of Object.keys(load) as Resource[])
           expect(load[resource]).toBeLessThanOrEqual(limits[resource])
         expect(monthsLeft ?? Infinity).toBeGreaterThanOrEqual(query.months)
-        const fewer = fleet.nodes - fleet.zones
-        if (fewer < fleet.copies) return
-        const { fits, keepsQuorums } = planOf({ ...query, nodes: fewer })
-        expect(fits && keepsQuorums).toBe(false)
+        for (let nodes = fleet.nodes - fleet.zones; nodes >= fleet.copies; nodes -= fleet.zones) {
+          const { fits, keepsQuorums } = planOf({ ...query, nodes })
+          expect(fits && keepsQuorums).toBe(false)
+        }
       }),
       { numRuns: 40 },
     )

@@ -1,7 +1,6 @@
 // The planner's times for a backup and a restore, with costs that can be checked by hand.
 
 import { expect, it } from 'vitest'
-import { REFERENCE_CORE_SHARE } from '../../../src/tools/capacity/measured.ts'
 import { type CapacityQuery, planFor } from '../../../src/tools/capacity/plan.ts'
 import { type BackupPlan, backupPlanOf, RESTORE_LIMITS } from '../../../src/tools/capacity/transfer-times.ts'
 import { BATCHES_IN_FLIGHT, HELD_BYTES_MAX, READ_AHEAD_FACTOR } from '../../../src/tools/transfer/write-queue.ts'
@@ -10,8 +9,8 @@ import { QUESTION } from './example.ts'
 
 /** On the reference core, an item of 900 bytes costs the command 10 µs and the nodes 90 µs. */
 const COST = {
-  command: { each: 10 / REFERENCE_CORE_SHARE, perByte: 0 },
-  nodes: { each: 0, perByte: 0.1 / REFERENCE_CORE_SHARE },
+  command: { each: 10, perByte: 0 },
+  nodes: { each: 0, perByte: 0.1 },
 }
 const COSTS = { 'backup-siblings': COST, 'backup-atomic': COST, 'restore-siblings': COST, 'restore-atomic': COST }
 

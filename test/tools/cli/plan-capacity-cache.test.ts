@@ -1,6 +1,7 @@
 // `quorate plan-capacity` for a bucket with eviction and for a hot key.
 
 import { describe, expect, it } from 'vitest'
+import { MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts'
 import { runCli } from './fake-node.ts'
 
 interface Printed {
@@ -82,8 +83,8 @@ describe('a plan with a hot key', () => {
   })
 
   it('recommends the fewest nodes that pass the check', async () => {
-    // Some number of nodes serves this rate even if the costs were measured on a slow machine.
-    const reads = `${READS} --reads 50k`
+    // These reads take 2.5 cores, which is more than three nodes have.
+    const reads = `${READS} --reads ${Math.round(2.5e6 / MEASURED_ROWS['hot-get'])}`
     const { nodes } = (await planOf(reads)).fleet
     expect((await run(`${reads} --nodes ${nodes}`)).status).toBe(0)
     expect((await run(`${reads} --nodes ${nodes - 1}`)).status).toBe(1)
@@ -93,10 +94,13 @@ describe('a plan with a hot key', () => {
     const writes = '--items 1000 --value-size 100 --reads 0 --writes 1000 --peak 1 --hot-writes 100%'
     const [small, large] = [await planOf(`${writes} --nodes 3`), await planOf(`${writes} --nodes 30`)]
     expect(large.load.cores).toBe(small.load.cores)
-    expect((await run(writes)).stdout).toContain('1,000 per second, all on the same 3 nodes')
-    const { status, stderr } = await run(`${writes} --writes 50k`)
+    const { stdout } = await run(writes)
+    expect(stdout).toContain('1,000 per second, all on the same 3 nodes')
+    const tooMany = 2 * Number(/one key takes at most ([\d,]+)/.exec(stdout)?.[1]?.replaceAll(',', ''))
+    const { status, stderr } = await run(`${writes} --writes ${tooMany}`)
     expect(status).toBe(1)
-    expect(stderr).toMatch(/50,000 writes per second all reach the same 3 replicas.*Split the key/)
+    expect(stderr).toContain(`${tooMany.toLocaleString('en')} writes per second all reach the same 3 replicas`)
+    expect(stderr).toContain('Split the key')
   })
 })
 
