@@ -23,7 +23,7 @@ import { valuesOf } from './requests/tables.ts'
 const USAGE = 'npm run bench -- processes [--rounds 7] [--write]'
 const options = { rounds: { type: 'string', default: '7' }, write: WRITE } as const
 const { values: flags } = readArguments({ options }, USAGE)
-const schedule = { rounds: roundsOf(flags, USAGE), warmUp: { operations: 50_000, seconds: 5 } }
+const schedule = { rounds: roundsOf(flags, USAGE), warmUpOperations: 50_000 }
 const SETTLED_WITHIN_MS = 60_000
 const LWW = { operations: ['get', 'put'], bucket: { conflict: 'lww' }, keys: 10_000, depth: 1, turnSeconds: 1 } as const
 const SCENARIOS: readonly Scenario[] = [

@@ -6,9 +6,8 @@ import { resolve } from 'node:path'
 import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { checkOut, PROJECT_ROOT, whyUnavailable } from '../release/checkout.ts'
 import { releaseOf } from '../release/releases.ts'
-import { EARLIER_WRITES } from './parts/busy-keys.ts'
 import { etcdVersion } from './parts/etcd.ts'
-import { publishBlock, WRITE } from './parts/manual.ts'
+import { WRITE } from './parts/manual.ts'
 import { machineLine, printStatus } from './parts/report.ts'
 import { roundsOf } from './parts/rounds.ts'
 import { redisName } from './parts/servers.ts'
@@ -16,7 +15,7 @@ import { inSession, type Session } from './parts/session.ts'
 import { startEtcd } from './requests/etcd.ts'
 import { BUILD_PATHS, footprintsOf } from './requests/footprint.ts'
 import { type Contest, measure, profile, type Result } from './requests/measure.ts'
-import { publishFootprints, publishPlans, publishTable } from './requests/publish.ts'
+import { publish } from './requests/publish.ts'
 import { startQuorate, type Tree } from './requests/quorate.ts'
 import { startRedis } from './requests/redis.ts'
 import { type Row, selected, type Stage, STAGES } from './requests/rows.ts'
@@ -27,8 +26,8 @@ const ROWS = STAGES.flatMap((stage) => selected(stage, ['all']))
 const NAMES = [...Map.groupBy(ROWS, ({ scenario }) => scenario).values()].map(
   (rows) => `  ${rows.map(({ name }) => name).join(' ')}`,
 )
-const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 9] [--warm-up 10000] [--keys COUNT]
-  [--earlier-writes 5000] [--profile DIRECTORY] [--write]
+const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 7] [--warm-up 20000] [--keys COUNT]
+  [--turn-ms MS] [--profile DIRECTORY] [--write]
 
 A name is "all", "footprint", a row, or the first words of a row. The default is "resp http client". The rows are:
 ${NAMES.join('\n')}`
@@ -37,11 +36,11 @@ const { values: flags, positionals } = readArguments(
     allowPositionals: true,
     options: {
       against: { type: 'string' },
-      rounds: { type: 'string', default: '9' },
-      'warm-up': { type: 'string', default: '10000' },
+      rounds: { type: 'string', default: '7' },
+      'warm-up': { type: 'string', default: '20000' },
       /** An upper limit on each scenario's number of keys, which shortens their loading. */
       keys: { type: 'string', default: '1000000' },
-      'earlier-writes': EARLIER_WRITES,
+      'turn-ms': { type: 'string' },
       profile: { type: 'string' },
       write: WRITE,
     },
@@ -50,20 +49,24 @@ const { values: flags, positionals } = readArguments(
 )
 /** More than the writes that any scenario has in flight. */
 const KEYS_MIN = 2000
-const WARM_UP_STEP_SECONDS_MAX = 2
 const RIVALS = {
   etcd: { start: startEtcd, version: etcdVersion() },
   redis: { start: startRedis, version: redisName() },
 }
 
-const rounds = roundsOf(flags, USAGE)
-const warmUp = { operations: wholeNumber('warm-up', flags['warm-up'], 0, USAGE), seconds: WARM_UP_STEP_SECONDS_MAX }
+const turnMs = flags['turn-ms']
+const schedule = {
+  rounds: roundsOf(flags, USAGE),
+  warmUpOperations: wholeNumber('warm-up', flags['warm-up'], 0, USAGE),
+  turnSeconds: turnMs === undefined ? undefined : wholeNumber('turn-ms', turnMs, 10, USAGE) / 1000,
+}
 const keysMax = wholeNumber('keys', flags.keys, KEYS_MIN, USAGE)
-const earlierWrites = wholeNumber('earlier-writes', flags['earlier-writes'], 0, USAGE)
 const names = positionals.length === 0 ? ['resp', 'http', 'client'] : positionals
 for (const name of names)
   if (name !== 'footprint' && STAGES.every((stage) => selected(stage, [name]).length === 0))
     refuse(`no row's name begins with "${name}"`, USAGE)
+if (flags.write && !names.includes('all'))
+  refuse('the published figures come from one run, so --write needs the name "all"', USAGE)
 if (flags.write && (flags.against ?? 'none') !== 'none')
   refuse('the manual does not compare Quorate with its own releases, so leave out --against or --write', USAGE)
 const against = flags.write ? 'none' : flags.against
@@ -78,37 +81,43 @@ for (const rival of rivals.filter((one) => !RIVALS[one].version)) {
   if (flags.write) refuse(`--write needs every store that the manual compares with, but ${missing}`, USAGE)
   printStatus(`${rival}: skipped, because ${missing}`)
 }
-const split = ROWS.find(
-  ({ name, scenario }) =>
-    chosen.some((row) => row.scenario.table === scenario.table) && !chosen.some((row) => row.name === name),
-)
-if (flags.write && split) refuse(`--write replaces whole tables, so it also needs the row ${split.name}`, USAGE)
 
 await inSession(async (session) => {
   const trees: Tree[] = [{ name: 'Quorate', root: PROJECT_ROOT, isProfiled: flags.profile !== undefined }]
   if (commit !== 'none') trees.push({ name: release, root: checkOut(commit, hasFootprint ? BUILD_PATHS : []).root })
   const machine = `${[machineLine(), ...rivals.flatMap((rival) => RIVALS[rival].version ?? [])].join(', ')}.`
   process.stdout.write(`${machine}\n`)
-  if (flags.write && names.includes('all')) publishBlock('machine', machine)
-  // The five-node tables can be measured on their own, and so on another machine.
-  if (flags.write && chosen.some(({ name }) => name.startsWith('five-'))) publishBlock('five-machine', machine)
+  const results: Result[] = []
   // A stage that fails does not take the others' results with it.
   for (const stage of STAGES) {
     const rows = selected(stage, names)
-    if (rows.length > 0) await session.scoped((scope) => resultsOf(scope, stage, rows, trees)).then(report, fail)
+    if (rows.length === 0) continue
+    await inScope(session, (scope) => resultsOf(scope, stage, rows, trees)).then((own) => {
+      report(own)
+      results.push(...own)
+    }, fail)
   }
-  if (hasFootprint) {
-    const footprints = await footprintsOf(session, trees)
-    process.stdout.write(`\n${footprintTable(footprints)}\n`)
-    if (flags.write) publishFootprints(footprints)
-  }
-  if (flags.write) publishPlans()
+  const footprints = hasFootprint ? await inScope(session, (scope) => footprintsOf(scope, trees)) : []
+  if (hasFootprint) process.stdout.write(`\n${footprintTable(footprints)}\n`)
+  if (!flags.write) return
+  if (results.length < ROWS.length) throw new Error('nothing was written, because a stage failed')
+  publish(machine, results, footprints)
+  printStatus("The figures are now in the manual and in the planner's costs.")
 })
 
+/** `--write` needs the results of every stage, so a stage that fails then gets a second try with new servers. */
+async function inScope<T>(session: Session, stage: (scope: Session) => Promise<T>): Promise<T> {
+  try {
+    return await session.scoped(stage)
+  } catch (error) {
+    if (!flags.write || session.isEnding()) throw error
+    printStatus(`Repeating a stage that failed: ${String(error)}`)
+    return session.scoped(stage)
+  }
+}
+
 async function resultsOf(session: Session, stage: Stage, rows: readonly Row[], trees: Tree[]): Promise<Result[]> {
-  const endAt = performance.now() + stage.secondsMax * 1000
-  const measured = stage.hasBaseline ? trees : trees.slice(0, 1)
-  const clusters = await Promise.all(measured.map((tree) => startQuorate(session, tree, stage.nodes, earlierWrites)))
+  const clusters = await Promise.all(trees.map((tree) => startQuorate(session, tree, stage)))
   const contests: Contest[] = []
   for (const [scenario, own] of Map.groupBy(rows, (row) => row.scenario)) {
     printStatus(`Loading the keys of ${scenario.name}.`)
@@ -119,7 +128,7 @@ async function resultsOf(session: Session, stage: Stage, rows: readonly Row[], t
     if (rival?.version) stores.push(await rival.start(session, sized, stage.nodes))
     contests.push(...own.map((row) => ({ row, stores })))
   }
-  const results = await measure(contests, { rounds, endAt, warmUp })
+  const results = await measure(contests, schedule)
   for (const { row, stores } of contests)
     if (flags.profile !== undefined && stores[0])
       printStatus(await profile(stores[0], row, resolve(flags.profile, row.name)))
@@ -127,11 +136,7 @@ async function resultsOf(session: Session, stage: Stage, rows: readonly Row[], t
 }
 
 function report(results: readonly Result[]): void {
-  for (const [name = '', own] of Map.groupBy(results, ({ row }) => row.scenario.table)) {
-    const table = rowsTable(own, release)
-    process.stdout.write(`\n${table}\n`)
-    if (flags.write) publishTable(name, table, own)
-  }
+  process.stdout.write(`\n${rowsTable(results, release)}\n`)
   for (const { row, sides } of results)
     for (const failure of sides.flatMap(({ failures }) => failures)) fail(`${row.name}: ${failure}`)
 }

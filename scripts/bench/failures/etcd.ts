@@ -7,20 +7,23 @@ import { repeat } from '../../harness/load/loop.ts'
 import { callEtcd, DEFAULT_ELECTION_MS, type EtcdCluster, startEtcdCluster } from '../parts/etcd.ts'
 import { bytesIn, field } from '../parts/protobuf.ts'
 import type { Session } from '../parts/session.ts'
-import { KEYS, type Load, measure, type Recorder, type Store, VALUE, withFurtherAttempts } from './load.ts'
+import { KEYS, measure, type Plan, type Recorder, type Store, VALUE, warmUp, withFurtherAttempts } from './load.ts'
 
 const MEMBERS = [0, 1, 2]
 const ROWS = { follower: 'etcd, a follower fails', leader: 'etcd, the leader fails' }
 /** A call has as long as one of `quorate/client` has by default. */
 const RETRIES = { intervalMs: 300, timeoutMs: 10_000 }
+/** etcd is compiled ahead of time, so it settles sooner than a Quorate node. */
+const WARM_UP_SHARE = 1 / 3
 
 /** Runs one round. Each role gets a new cluster. */
-export async function measureEtcd(session: Session, load: Load, record: Recorder): Promise<void> {
+export async function measureEtcd(session: Session, load: Plan, record: Recorder): Promise<void> {
   for (const role of ['follower', 'leader'] as const) {
     await session.scoped(async (scope) => {
       const cluster = await startEtcdCluster(scope, MEMBERS.length, DEFAULT_ELECTION_MS)
       const all = await storeAt(cluster, MEMBERS)
       await repeat(KEYS.length, 16, (at) => all.set(KEYS[at] ?? '', VALUE))
+      await warmUp([all], WARM_UP_SHARE * load.warmUpSeconds, load.rate)
       if (role === 'follower') {
         const atRest = await measure(all, load)
         for (const row of Object.values(ROWS)) record(row, 'At rest', atRest)

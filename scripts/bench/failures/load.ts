@@ -1,18 +1,24 @@
-// The two loads. In the one that both stores get, calls are due at a fixed rate, or a stall would hide the calls that it
-// delays. In a pool of writers, each waits for its last write, so a few stalled writes stop them all.
+// The load that both stores get. Calls are due at a fixed rate, or a stall would hide the calls that it delays.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runLoad } from '../../harness/load/loop.ts'
+import { warmUntilSteady } from '../parts/rounds.ts'
 
 export const KEYS: readonly string[] = Array.from({ length: 1000 }, (_, at) => `key-${at}`)
 export const VALUE: string = 'x'.repeat(100)
 const WRITE_SHARE = 0.2
-export const WRITERS = 16
+const WARM_UP_CALLERS = 4
+const WARM_UP_STEP_SHARE = 1 / 20
 
 export interface Load {
   /** Calls a second. */
   readonly rate: number
   readonly seconds: number
+}
+
+export interface Plan extends Load {
+  readonly rounds: number
+  readonly warmUpSeconds: number
 }
 
 export interface Store {
@@ -26,9 +32,9 @@ export interface Tail {
   readonly failed: number
 }
 
-export type State = 'At rest' | 'Killed' | 'Frozen' | 'Stalling'
+export type State = 'At rest' | 'Killed' | 'Frozen'
 
-/** Takes one round's result for a row of the tables. */
+/** Takes one round's result for a row of the table. */
 export type Recorder = (row: string, state: State, tail: Tail) => void
 
 /** A call counts from the time at which it was due, also if it fails. A wrong value ends the benchmark. */
@@ -57,14 +63,24 @@ export async function measure(store: Store, { rate, seconds }: Load): Promise<Ta
   return tailOf(times, failed)
 }
 
-export async function measurePool(write: (key: string) => Promise<unknown>, seconds: number): Promise<Tail> {
-  const times: number[] = []
-  let failed = 0
-  await runLoad(WRITERS, { seconds }, async ({ index, dueAt }) => {
-    await write(KEYS[index % KEYS.length] ?? '').catch(() => failed++)
-    times.push(performance.now() - dueAt)
-  })
-  return tailOf(times, failed)
+/**
+ * Calls as fast as it can, because V8 optimizes a function by the number of its calls: for a third of `seconds`, and
+ * then until the time of a call has settled. Another third is at `rate` for each store, so that the work which those
+ * calls leave behind is over before the measurement.
+ */
+export async function warmUp(stores: readonly Store[], seconds: number, rate: number): Promise<void> {
+  const secondsPerCall = async (stepSeconds: number): Promise<number> => {
+    let calls = 0
+    await runLoad(WARM_UP_CALLERS * stores.length, { seconds: stepSeconds }, async () => {
+      const store = stores[calls++ % stores.length] as Store
+      const key = KEYS[calls % KEYS.length] ?? ''
+      await (Math.random() < WRITE_SHARE ? store.set(key, VALUE) : store.get(key))
+    })
+    return stepSeconds / calls
+  }
+  await secondsPerCall(seconds / 3)
+  await warmUntilSteady(() => secondsPerCall(WARM_UP_STEP_SHARE * seconds))
+  await Promise.all(stores.map((store) => measure(store, { rate, seconds: seconds / 3 })))
 }
 
 /** Starts another attempt after each interval, without cancelling the earlier ones. The first success counts. */

@@ -1,4 +1,4 @@
-// The tables of the failures benchmark. A tail rests on a few calls, so an unsteady figure is shown as its range.
+// The table of the failures benchmark. A tail rests on a few calls, so an unsteady figure is shown as its range.
 
 import { headlineFigure, isUnsteady } from '../parts/figures.ts'
 import { markdown, whole } from '../parts/report.ts'
@@ -11,25 +11,14 @@ export interface Measured extends Tail {
 
 const HEADLINE_STATES: readonly State[] = ['At rest', 'Killed', 'Frozen']
 
-export function fullTable(all: readonly Measured[]): string {
-  const rows = [...Map.groupBy(all, ({ row }) => row)].flatMap(([row, ofRow]) =>
-    [...Map.groupBy(ofRow, ({ state }) => state)].map(([state, rounds]) => [
-      row,
-      state,
-      cellOf(rounds.map(({ p99Ms }) => p99Ms)),
-      slowestOf(rounds),
-      whole(rounds.reduce((sum, { failed }) => sum + failed, 0)),
-    ]),
-  )
-  return markdown(['Store', 'One member', 'p99 ms', 'Slowest call, ms', 'Failed calls'], rows)
-}
-
 export function headlineTable(all: readonly Measured[]): string {
   const rows = [...Map.groupBy(all, ({ row }) => row)].map(([row, ofRow]) => [
     row,
     ...HEADLINE_STATES.map((wanted) => {
       const rounds = ofRow.filter(({ state }) => state === wanted)
-      return `${cellOf(rounds.map(({ p99Ms }) => p99Ms))} / ${slowestOf(rounds)}`
+      const failed = rounds.reduce((sum, round) => sum + round.failed, 0)
+      const warning = failed > 0 ? ` (${whole(failed)} failed)` : ''
+      return `${cellOf(rounds.map(({ p99Ms }) => p99Ms))} / ${slowestOf(rounds)}${warning}`
     }),
   ])
   return markdown(['p99 / slowest call, in ms', 'At rest', 'One of three killed', 'One of three frozen'], rows)

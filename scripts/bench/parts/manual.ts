@@ -9,9 +9,12 @@ import { processorName } from './report.ts'
 
 /** The option `--write`. */
 export const WRITE = { type: 'boolean', default: false } as const
-/** The page that names the machine of all tables. */
-const PERFORMANCE = 'docs/reference/performance.md'
-export const PAGES: readonly string[] = [PERFORMANCE, 'scripts/bench/results.md', 'README.md']
+export const PAGES: readonly string[] = [
+  'docs/reference/performance.md',
+  'docs/operations/capacity.md',
+  'scripts/bench/results.md',
+  'README.md',
+]
 
 export function rewrite(file: string, change: (text: string) => string): void {
   const path = join(PROJECT_ROOT, file)
@@ -27,15 +30,10 @@ export function publishBlock(name: string, content: string): void {
   for (const page of PAGES) rewrite(page, (text) => withBlock(text, name, withoutUnsteadyFigures(content)))
 }
 
-/**
- * Publishes a table with the command that measured it, and the version of a store that it compares. The caption names
- * the processor only if the performance page names another.
- */
+/** Publishes a table with its command and processor, and the version of a store that it compares. */
 export function publishWithCaption(name: string, table: string, rival: string | null = null): void {
   const [, script = '', ...args] = process.argv
   const words = [basename(script, '.ts'), ...args.filter((word) => word !== '--write')]
-  const isUsualProcessor = readFileSync(join(PROJECT_ROOT, PERFORMANCE), 'utf8').includes(`\n${processorName()},`)
-  const on = isUsualProcessor ? '' : ` on ${processorName()}`
   const beside = rival === null ? '' : `, beside ${rival}`
-  publishBlock(name, `${table}\n\nFrom \`npm run bench -- ${words.join(' ')}\`${on}${beside}.`)
+  publishBlock(name, `${table}\n\nFrom \`npm run bench -- ${words.join(' ')}\` on ${processorName()}${beside}.`)
 }

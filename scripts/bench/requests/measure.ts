@@ -12,17 +12,20 @@ import type { RunResult } from '../../harness/load/driver.ts'
 import { threadCpuSeconds } from '../../harness/proc.ts'
 import { summaryOf } from '../parts/profiles.ts'
 import { printStatus } from '../parts/report.ts'
-import { ROUNDS_MIN, warmUntilSteady } from '../parts/rounds.ts'
+import { warmUntilSteady } from '../parts/rounds.ts'
 import type { Question } from './probe.ts'
 import type { Row } from './rows.ts'
 import type { Store, Traffic } from './store.ts'
 
 export interface Schedule {
   readonly rounds: number
-  /** After `ROUNDS_MIN`, no round starts that would end later than this, as `performance.now()`. */
-  readonly endAt?: number
-  /** One step of the warm-up. V8 optimizes a function by the number of its calls, so a step counts operations. */
-  readonly warmUp: { readonly operations: number; readonly seconds: number }
+  /**
+   * The operations of each kind that a server gets before its cost is watched. V8 optimizes a function by the number of
+   * its calls, so the cost can be level for a while and then fall again. With 0 there is no warm-up.
+   */
+  readonly warmUpOperations: number
+  /** Replaces the length of each scenario's turns. */
+  readonly turnSeconds?: number | undefined
 }
 
 export interface Contest {
@@ -52,41 +55,43 @@ const SETTLE_MS = 25
 /** Servers are idle when they use less than this share of a core. */
 const IDLE_CORE_SHARE = 0.25
 const IDLE_WAIT_MS_MAX = 2000
+/** A lone caller is slow, and runs mostly the same code as the row with many callers, so it sends fewer operations. */
+const LONE_WARM_UP_SHARE = 1 / 4
+const WARM_UP_SECONDS_MAX = 90
 const UNCOUNTED: Traffic = { clientBytes: Number.NaN, peerBytes: Number.NaN }
 const PROFILE_SECONDS = 3
 const PROFILE_LINES = 40
 
 export async function measure(contests: readonly Contest[], schedule: Schedule): Promise<Result[]> {
-  const { rounds, endAt = Infinity, warmUp } = schedule
+  const { rounds, warmUpOperations, turnSeconds } = schedule
   const results = contests.map(({ row, stores }) => ({
     row,
     sides: stores.map((store): Side => ({ store, turns: [], failures: [] })),
   }))
-  // Rows that differ only in their callers or their rate share a warm-up.
-  for (const [first] of Map.groupBy(results, ({ row }) => `${row.scenario.name} ${row.operation}`).values()) {
-    if (first === undefined || warmUp.operations === 0) continue
-    const { row, sides } = first
-    const busiest = { ...row, callers: Math.max(...row.scenario.callers), ratePerSecond: undefined }
-    for (const side of sides) await warmUntilSteady(() => warmUpStep(side, busiest, warmUp))
-  }
+  if (warmUpOperations > 0) await warmUp(results, schedule)
   for (let round = 1; round <= rounds; round++) {
     const from = performance.now()
     for (const { row, sides } of results)
-      for (const side of round % 2 === 0 ? sides.toReversed() : sides) side.turns.push(await turnOf(side, row))
+      for (const side of round % 2 === 0 ? sides.toReversed() : sides)
+        side.turns.push(await turnOf(side, row, turnSeconds))
     const roundMs = performance.now() - from
     printStatus(`Round ${round} of ${results.length} rows took ${(roundMs / 1000).toFixed(1)} s.`)
-    if (round >= ROUNDS_MIN && performance.now() + roundMs > endAt) break
   }
   return results
 }
 
-/** Returns the CPU time of one operation. */
-async function warmUpStep(side: Side, row: Row, { operations, seconds }: Schedule['warmUp']): Promise<number> {
-  const { store } = side
-  const cpuBefore = threadCpuSeconds(store.pids)
-  const run = await store.run(row, seconds, operations)
-  noteFailures(side, run)
-  return (threadCpuSeconds(store.pids) - cpuBefore) / run.operations
+/** All kinds of request run before any row settles, because a new kind makes V8 discard code that it has optimized. */
+async function warmUp(results: readonly Result[], { warmUpOperations, turnSeconds }: Schedule): Promise<void> {
+  for (const { row, sides } of results) {
+    printStatus(`Warming up ${row.name}.`)
+    for (const side of sides) {
+      const operations = warmUpOperations * (row.callers === 1 ? LONE_WARM_UP_SHARE : side.store.pids.length)
+      noteFailures(side, await side.store.run(row, WARM_UP_SECONDS_MAX, operations))
+    }
+  }
+  printStatus('Waiting until the cost of each row has settled.')
+  for (const { row, sides } of results)
+    for (const side of sides) await warmUntilSteady(async () => (await turnOf(side, row, turnSeconds)).cpuMicroseconds)
 }
 
 /** A turn of one caller has so few operations that the work left over from a busy turn would multiply their cost. */
@@ -99,13 +104,13 @@ async function untilIdle({ pids }: Store): Promise<void> {
   }
 }
 
-async function turnOf(side: Side, row: Row): Promise<Turn> {
+async function turnOf(side: Side, row: Row, turnSeconds = row.scenario.turnSeconds): Promise<Turn> {
   const { store } = side
   const traffic = async (): Promise<Traffic> => (row.name in MEASURED_TRAFFIC && (await store.traffic?.())) || UNCOUNTED
   await untilIdle(store)
   const before = await traffic()
   const cpuBefore = threadCpuSeconds(store.pids)
-  const run = await store.run(row, row.scenario.turnSeconds)
+  const run = await store.run(row, turnSeconds)
   await delay(SETTLE_MS)
   const cpu = threadCpuSeconds(store.pids) - cpuBefore
   const after = await traffic()

@@ -1,38 +1,36 @@
 // Writes the results of the requests benchmark into the manual and the capacity planner.
 
 import { execFileSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { MEASURED_ROWS, MEASURED_TRAFFIC } from '../../../src/tools/capacity/measured.ts'
 import { MAIN } from '../../harness/node-process.ts'
-import { PROJECT_ROOT } from '../../release/checkout.ts'
 import { roundedMedian } from '../parts/figures.ts'
 import { publishBlock, rewrite } from '../parts/manual.ts'
-import { latencyChart } from './chart.ts'
 import type { Footprint } from './footprint.ts'
 import type { Result, Turn } from './measure.ts'
-import { footprintTable, headlineTable, trafficTable, valuesOf } from './tables.ts'
+import { footprintTable, headlineTable, rivalsTable, rowsTable, sizesTable, trafficTable, valuesOf } from './tables.ts'
 
-const CHART = 'scripts/bench/latency.svg'
 const COSTS = 'src/tools/capacity/measured.ts'
 const EXAMPLES = 'docs/operations/capacity.md'
+/** The scenarios that the performance page leaves to `results.md`. */
+const OTHERS = ['client', 'large', 'hot', 'hot-cached']
 
-/** Publishes a table of rows, and whatever else is derived from them. */
-export function publishTable(name: string, table: string, results: readonly Result[]): void {
-  if (name === 'latency') writeFileSync(join(PROJECT_ROOT, CHART), latencyChart(results))
-  else publishBlock(name, table)
-  if (name === 'five-siblings') publishBlock('headline', headlineTable(results))
-  if (name === 'siblings') publishBlock('traffic', trafficTable(results))
+/** `results` must have all rows. */
+export function publish(machine: string, results: readonly Result[], footprints: readonly Footprint[]): void {
+  const others = results.filter(({ row }) => OTHERS.includes(row.scenario.name))
+  publishBlock('machine', machine)
+  publishBlock('headline', headlineTable(results))
+  publishBlock('sizes', sizesTable(results))
+  publishBlock('rivals', rivalsTable(results))
+  publishBlock('footprint', footprintTable(footprints))
+  publishBlock('others', rowsTable(others, 'none'))
+  publishBlock('traffic', trafficTable(results))
   for (const { row, sides } of results) {
     const cost = (field: keyof Turn): number => roundedMedian(valuesOf(sides[0], field))
     if (row.name in MEASURED_ROWS) setCost(`'${row.name}': `, /[\d.]+/, `${cost('cpuMicroseconds')}`)
     if (row.name in MEASURED_TRAFFIC)
       setCost(`'${row.name}': `, /\{.*\}/, `{ clientBytes: ${cost('clientBytes')}, peerBytes: ${cost('peerBytes')} }`)
   }
-}
-
-export function publishFootprints(footprints: readonly Footprint[]): void {
-  publishBlock('footprint', footprintTable(footprints))
+  publishPlans()
 }
 
 function setCost(property: string, old: RegExp, value: string): void {

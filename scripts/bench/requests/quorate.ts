@@ -1,25 +1,21 @@
-// The Quorate nodes of one source tree as stores under test, with a bucket for each. The tree's own client, command line
+// The Quorate nodes of one source tree as stores under test, with a bucket for each. The tree's own client
 // and V8 flags are used with its nodes, so that a release is measured as it was shipped.
 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Cluster } from '../../harness/cluster.ts'
-import { runCommand, writeRecords } from '../../harness/command.ts'
 import { HttpDialect, RedisDialect, type Task } from '../../harness/load/dialects.ts'
 import type { Caller } from '../../harness/load/driver.ts'
 import { keyOf, VALUE_BYTES, valueOf } from '../../harness/load/key-space.ts'
 import { socketCallers } from '../../harness/load/socket-caller.ts'
-import { makeBusy } from '../parts/busy-keys.ts'
 import { connectClient } from '../parts/client.ts'
 import { peerBytesOf, startCluster } from '../parts/cluster.ts'
 import type { Session } from '../parts/session.ts'
-import type { Scenario } from './rows.ts'
+import type { Scenario, Stage } from './rows.ts'
 import { loadedStore, type Store, type Traffic } from './store.ts'
 import type { Bucket } from '../../../src/clients/client/index.ts'
 
 const PROBE = `--import=${pathToFileURL(join(import.meta.dirname, 'probe.ts')).href}`
-/** An import cannot be stopped after a given time, so every run has this many records. */
-const IMPORTED_RECORDS = 10_000
 /** Each scenario takes the next bucket, which is also the Redis database of that number. There are enough for all. */
 const BUCKETS = Array.from({ length: 16 }, (_, database) => `bench-${database}`)
 const DATABASES = ['--resp-databases', BUCKETS.map((name, database) => `${database}=${name}`).join()]
@@ -34,12 +30,11 @@ export interface Tree {
 export async function startQuorate(
   session: Session,
   { name, root, isProfiled }: Tree,
-  nodes: number,
-  earlierWrites: number,
+  { nodes, isSecure = false }: Stage,
 ): Promise<(scenario: Scenario) => Promise<Store>> {
   // The probe needs an IPC channel, and a node that has one gets the V8 flags of the working tree.
   const runtime = isProfiled ? { runtimeFlags: () => [PROBE] } : { isStandalone: true }
-  const options = { ...runtime, nodes, main: join(root, 'src/main.ts'), args: DATABASES }
+  const options = { ...runtime, nodes, isSecure, main: join(root, 'src/main.ts'), args: DATABASES }
   const cluster = await startCluster(session, options, true)
   // Database 0 is not used, because nodes reserve a mode for it.
   let database = 0
@@ -50,24 +45,11 @@ export async function startQuorate(
     const callers =
       scenario.via === 'client' ? clientCallers(await open(), scenario) : callersOf(cluster, bucket, scenario)
     const store = await loadedStore(name, cluster.pids, callers, scenario)
-    if (scenario.isBusy) {
-      const handle = await open()
-      const isCounter = scenario.operations.includes('increment')
-      // Reads expect the version that was loaded.
-      await makeBusy([keyOf(0)], earlierWrites, (key) =>
-        isCounter ? handle.increment(key) : handle.set(key, valueOf(0, 1)),
-      )
-    }
-    return {
-      ...store,
-      ...(scenario.operations.includes('import') && { run: importer(cluster, bucket) }),
-      nodes: cluster.nodes,
-      traffic: () => trafficOf(cluster, callers),
-    }
+    return { ...store, nodes: cluster.nodes, traffic: () => trafficOf(cluster, callers) }
   }
 }
 
-function callersOf({ nodes }: Cluster, bucket: string, scenario: Scenario): Caller[] {
+function callersOf({ nodes, credentials }: Cluster, bucket: string, scenario: Scenario): Caller[] {
   const { via, bucket: settings, valueBytes = VALUE_BYTES } = scenario
   const ports = nodes.map((node) => (via === 'resp' ? node.respPort : node.plan.clientPort))
   const http = new HttpDialect({
@@ -76,9 +58,10 @@ function callersOf({ nodes }: Cluster, bucket: string, scenario: Scenario): Call
     ...(settings['r'] === undefined && { guarantee: settings.conflict === 'atomic' ? 'linearizable' : 'strict' }),
     bucket,
     valueBytes,
+    ...(credentials && { headers: `Authorization: Bearer ${credentials.token}\r\n` }),
   })
   const pace = { connections: Math.max(...scenario.callers), depth: scenario.depth }
-  return socketCallers(ports, via === 'resp' ? new RedisDialect(BUCKETS.indexOf(bucket)) : http, pace)
+  return socketCallers(ports, via === 'resp' ? new RedisDialect(BUCKETS.indexOf(bucket)) : http, pace, credentials?.ca)
 }
 
 /** All callers share one client, which batches their calls. */
@@ -86,7 +69,6 @@ export function clientCallers(bucket: Bucket<Uint8Array>, scenario: Scenario): C
   const failureOf = async ({ kind, index, version }: Task): Promise<string | null> => {
     const key = keyOf(index)
     const value = valueOf(index, version)
-    if (kind === 'increment') return (await bucket.increment(key)) > 0 ? null : 'the sum is wrong'
     if (kind === 'put') return (await bucket.set(key, value)).siblings === 1 ? null : 'the key has siblings'
     return value.equals((await bucket.get(key)) ?? Buffer.alloc(0)) ? null : 'the value is wrong'
   }
@@ -94,20 +76,6 @@ export function clientCallers(bucket: Bucket<Uint8Array>, scenario: Scenario): C
     depth: 1,
     call: (tasks) => Promise.all(tasks.map(failureOf)),
   })
-}
-
-function importer(cluster: Cluster, bucket: string): Store['run'] {
-  const file = join(cluster.folder, 'records')
-  let imported = 0
-  return async () => {
-    writeRecords(file, imported, IMPORTED_RECORDS)
-    imported += IMPORTED_RECORDS
-    const { summary } = await runCommand(cluster.node(0), 'import', file, '--bucket', bucket)
-    const { created: operations = 0, seconds = Number.NaN } = summary
-    const failed = IMPORTED_RECORDS - operations
-    const firstFailure = failed === 0 ? null : JSON.stringify(summary)
-    return { operations, failed, firstFailure, seconds, p50Ms: Number.NaN, p99Ms: Number.NaN }
-  }
 }
 
 async function trafficOf(cluster: Cluster, callers: readonly Caller[]): Promise<Traffic> {

@@ -23,6 +23,9 @@ export interface Store {
   traffic?(): Promise<Traffic>
 }
 
+/** Code that V8 has not optimized yet cannot serve many more callers in time. */
+const LOADING_CALLERS_MAX = 64
+
 /**
  * Writes every key of the scenario once. The store's runs then use random keys. Consecutive callers must use different
  * servers, so that the first few reach all of them.
@@ -31,26 +34,16 @@ export async function loadedStore(
   name: string,
   pids: readonly number[],
   callers: readonly Caller[],
-  { keys, operations }: Scenario,
+  { keys }: Scenario,
 ): Promise<Store> {
-  if (!operations.includes('increment')) await load(name, callers, keys)
+  await load(name, callers.slice(0, LOADING_CALLERS_MAX), keys)
   const versions = new Versions(keys, null)
-  const run: Store['run'] = async ({ operation, callers: count, ratePerSecond }, seconds, operationsMax = Infinity) => {
-    if (operation === 'import') throw new Error('only Quorate can import')
-    // A run at a constant rate sends all that was due, however late, so that a stall shows in its latency.
-    let left = ratePerSecond ? ratePerSecond * seconds : operationsMax
-    const from = performance.now()
-    const endAt = ratePerSecond ? Infinity : from + seconds * 1000
+  const run: Store['run'] = ({ operation, callers: count }, seconds, operationsMax = Infinity) => {
+    let left = operationsMax
+    const endAt = performance.now() + seconds * 1000
     const next = (): Task | null => (left-- > 0 && performance.now() < endAt ? versions.take(operation) : null)
     const active = count === 1 ? [inTurn(callers.slice(0, pids.length))] : callers.slice(0, count)
-    // The run ends with its last response, although the callers of an open loop go on waiting for their next due time.
-    let answeredAt = from
-    const onJudged = (task: Task, failure: string | null): void => {
-      answeredAt = performance.now()
-      versions.done(task, failure)
-    }
-    const result = await drive(active, next, { ratePerSecond, onJudged })
-    return { ...result, seconds: (answeredAt - from) / 1000 }
+    return drive(active, next, { onJudged: versions.done })
   }
   return { name, pids, run }
 }

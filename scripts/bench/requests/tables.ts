@@ -1,11 +1,12 @@
-// Formats the results of the requests benchmark as Markdown. Each table is a block that the manual has under its name.
+// Formats the results of the requests benchmark as Markdown.
 
 import { MEASURED_TRAFFIC } from '../../../src/tools/capacity/measured.ts'
 import { median } from '../../harness/statistics.ts'
 import { figure, headlineFigure } from '../parts/figures.ts'
-import { markdown } from '../parts/report.ts'
+import { markdown, whole } from '../parts/report.ts'
 import type { Footprint } from './footprint.ts'
 import type { Result, Side, Turn } from './measure.ts'
+import type { Row } from './rows.ts'
 
 type Column = readonly [title: string, field: keyof Turn]
 
@@ -59,22 +60,50 @@ export function rowsTable(results: readonly Result[], release: string): string {
     return rival ? [line, [`↳ ${rival.store.name}`, ...cells(rival, own), ...ratios.map(() => '')]] : [line]
   })
   const gainTitles = gainColumns.map((column) => `${column === CPU ? 'CPU' : 'Rate'} gain over ${release}`)
-  const rounds = results[0]?.sides[0]?.turns.length
-  return `${markdown(['Row', ...COLUMNS.map(([title]) => title), ...gainTitles], lines)}\n\nRounds: ${rounds}.`
+  return markdown(['Row', ...COLUMNS.map(([title]) => title), ...gainTitles], lines)
 }
 
-/** The README's summary of the HTTP rows: a lone caller for latency, and the most callers for throughput. */
+/** The README's summary of the HTTP rows: a lone caller for latency, and many callers for throughput. */
 export function headlineTable(results: readonly Result[]): string {
   const columns = [RATE, ...LATENCIES, CPU]
   const lines = results
-    .filter(
-      ({ row: { scenario, callers } }) => scenario.via === 'http' && [1, scenario.callers.at(-1)].includes(callers),
-    )
-    .map(({ row, sides: [own] }) => [
-      `${row.operation === 'get' ? 'Reads' : 'Writes'}, ${row.callers} in flight`,
-      ...columns.map(([, field]) => headlineFigure(valuesOf(own, field))),
+    .filter(({ row }) => row.scenario.name === 'http')
+    .map((result) => [
+      labelOf(result.row),
+      ...columns.map(([, field]) => headlineFigure(valuesOf(result.sides[0], field))),
     ])
   return markdown(['HTTP quorums', ...columns.map(([title]) => title)], lines)
+}
+
+function labelOf({ operation, callers, scenario }: Row): string {
+  return `${operation === 'get' ? 'Reads' : 'Writes'}, ${whole(callers * scenario.depth)} in flight`
+}
+
+/** Each line's label, and the name of its rows. */
+const SIZES = [
+  ['3', 'http-*-96'],
+  ['6', 'size-6-*'],
+  ['12', 'size-12-*-384'],
+  ['12, one caller in all', 'size-12-*-1'],
+  ['3, with TLS', 'tls-*'],
+] as const
+
+export function sizesTable(results: readonly Result[]): string {
+  const cpuOf = (name: string): string =>
+    headlineFigure(valuesOf(results.find(({ row }) => row.name === name)?.sides[0], 'cpuMicroseconds'))
+  const lines = SIZES.map(([label, name]) => [label, cpuOf(name.replace('*', 'get')), cpuOf(name.replace('*', 'put'))])
+  return markdown(['Nodes', 'CPU µs of a read', 'CPU µs of a write'], lines)
+}
+
+/** The rows that another store has run too. The ratio is Quorate's CPU time divided by that store's. */
+export function rivalsTable(results: readonly Result[]): string {
+  const lines = results.flatMap(({ row, sides: [own, rival] }) => {
+    if (rival === undefined) return []
+    const [ours, theirs] = [valuesOf(own, 'cpuMicroseconds'), valuesOf(rival, 'cpuMicroseconds')]
+    const ratio = headlineFigure([median(ours) / median(theirs)])
+    return [[rival.store.name, labelOf(row), headlineFigure(ours), headlineFigure(theirs), ratio]]
+  })
+  return markdown(['Beside', 'Load', 'Quorate, CPU µs', 'The other, CPU µs', 'Ratio'], lines)
 }
 
 export function trafficTable(results: readonly Result[]): string {

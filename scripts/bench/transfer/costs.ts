@@ -10,7 +10,7 @@ import { threadCpuSeconds } from '../../harness/proc.ts'
 import { median } from '../../harness/statistics.ts'
 import { rewrite } from '../parts/manual.ts'
 import { printStatus, whole } from '../parts/report.ts'
-import { inRounds } from '../parts/rounds.ts'
+import { inRounds, warmUntilSteady } from '../parts/rounds.ts'
 import { publishPlans } from '../requests/publish.ts'
 import { costOf, type Total } from '../sizing/costs.ts'
 import { deleteBucket, untilOnDisk } from './buckets.ts'
@@ -81,11 +81,13 @@ async function sample(
   writeFileSync(input, Array.from({ length: records }, (_, at) => lineOf(at, valueBytes)).join(''))
   await cluster.configure(BUCKET, { conflict, ...(isOnDisk && { values: 'disk' }) })
   await run('import', input, '--bucket', BUCKET)
-  const results = await inRounds(rounds, async () => {
+  const round = async (): Promise<Sample['rounds'][number]> => {
     const backup = await run('backup', file)
     await deleteBucket(cluster, BUCKET)
     return { backup, restore: await run('restore', file) }
-  })
+  }
+  await warmUntilSteady(async () => (await round()).restore.nodes)
+  const results = await inRounds(rounds, round)
   await deleteBucket(cluster, BUCKET)
   return { records, bytes: records * (BYTES.key + valueBytes), rounds: results }
 }

@@ -2,6 +2,7 @@
 // the responses in order. It connects on demand, because servers close idle connections.
 
 import { connect, type Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
 import type { Dialect, Task } from './dialects.ts'
 import type { Caller } from './driver.ts'
 
@@ -14,10 +15,15 @@ export interface Pace {
   readonly depth: number
 }
 
-/** Spreads the connections evenly over the ports. */
-export function socketCallers(ports: readonly number[], dialect: Dialect, { connections, depth }: Pace): Caller[] {
+/** Spreads the connections evenly over the ports. They use TLS if `ca` is given. */
+export function socketCallers(
+  ports: readonly number[],
+  dialect: Dialect,
+  { connections, depth }: Pace,
+  ca?: string,
+): Caller[] {
   const portAt = (at: number): number => ports[at % ports.length] as number
-  return Array.from({ length: connections }, (_, at) => new SocketCaller(portAt(at), dialect, depth))
+  return Array.from({ length: connections }, (_, at) => new SocketCaller(portAt(at), dialect, depth, ca))
 }
 
 class SocketCaller implements Caller {
@@ -25,6 +31,7 @@ class SocketCaller implements Caller {
   bytes = 0
   readonly #port: number
   readonly #dialect: Dialect
+  readonly #ca: string | undefined
   /** Reused by every call, because the server has read all of it before it answers. */
   readonly #request: Buffer
   #socket: Socket | null = null
@@ -32,10 +39,11 @@ class SocketCaller implements Caller {
   #failures: (string | null)[] = []
   #outcome: PromiseWithResolvers<(string | null)[]> | null = null
 
-  constructor(port: number, dialect: Dialect, depth: number) {
+  constructor(port: number, dialect: Dialect, depth: number, ca: string | undefined) {
     this.depth = depth
     this.#port = port
     this.#dialect = dialect
+    this.#ca = ca
     this.#request = Buffer.alloc(dialect.bytesMax * depth)
   }
 
@@ -52,7 +60,9 @@ class SocketCaller implements Caller {
   }
 
   #connect(): Socket {
-    const socket = connect({ host: '127.0.0.1', port: this.#port, noDelay: true })
+    const address = { host: '127.0.0.1', port: this.#port }
+    const socket = this.#ca === undefined ? connect(address) : connectTls({ ...address, ca: this.#ca })
+    socket.setNoDelay(true)
     let { greeting } = this.#dialect
     if (greeting !== undefined) socket.write(greeting)
     const reader = this.#dialect.reader((status, bytes, from, to, headAt) => {

@@ -1,28 +1,14 @@
 // What the failures benchmark counts, and how it shows that.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { measure, measurePool, withFurtherAttempts, WRITERS } from '../../../scripts/bench/failures/load.ts'
-import { fullTable, headlineTable } from '../../../scripts/bench/failures/tables.ts'
+import { measure, withFurtherAttempts } from '../../../scripts/bench/failures/load.ts'
+import { headlineTable } from '../../../scripts/bench/failures/tables.ts'
 
 test('failed calls are counted, and a wrong value ends the benchmark', async () => {
   const load = { rate: 6400, seconds: 1 / 128 }
   const fail = (): Promise<never> => Promise.reject(new Error('no leader'))
   expect(await measure({ get: fail, set: fail }, load)).toMatchObject({ failed: 50 })
   await expect(measure({ get: () => Promise.resolve('other'), set: fail }, load)).rejects.toThrow('a wrong value')
-})
-
-test('each writer of a pool has one write in flight, and failed writes are counted', async () => {
-  let started = 0
-  let ended = 0
-  const inFlight = new Set<number>()
-  const write = async (): Promise<never> => {
-    inFlight.add(++started - ended)
-    await new Promise(setImmediate)
-    ended++
-    throw new Error('no quorum')
-  }
-  expect((await measurePool(write, 0.5)).failed).toBe(started)
-  expect(Math.max(...inFlight)).toBe(WRITERS)
 })
 
 test('a call gets a further attempt after each interval, until any attempt succeeds or its time is over', async () => {
@@ -45,11 +31,10 @@ test('a call gets a further attempt after each interval, until any attempt succe
   expect(vi.getTimerCount()).toBe(0)
 })
 
-test('the tables have the median of steady rounds, and the range of others', () => {
+test('the table has the median of steady rounds, the range of others, and any failed calls', () => {
   const p99s = { 'At rest': [10, 11, 12], Frozen: [10, 20, 90], Killed: [7000, 7001, 7002] }
   const all = (['At rest', 'Frozen', 'Killed'] as const).flatMap((state) =>
-    p99s[state].map((p99Ms) => ({ row: 'a', state, p99Ms, maxMs: 2 * p99Ms, failed: 1 })),
+    p99s[state].map((p99Ms) => ({ row: 'a', state, p99Ms, maxMs: 2 * p99Ms, failed: state === 'Frozen' ? 1 : 0 })),
   )
-  expect(headlineTable(all)).toContain('| a | 11 / 24 | 7,000 / 14,000 | 10 to 90 / 180 |')
-  expect(fullTable(all)).toContain('| a | Frozen | 10 to 90 | 180 | 3 |')
+  expect(headlineTable(all)).toContain('| a | 11 / 24 | 7,000 / 14,000 | 10 to 90 / 180 (3 failed) |')
 })

@@ -1,4 +1,4 @@
-// The requests benchmark turns its measurements into the right tables and chart, and replaces only its own parts of the manual.
+// The requests benchmark turns its measurements into the right tables, and replaces only its own parts of the manual.
 
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,12 +6,11 @@ import { expect, test } from 'vitest'
 import { figuresOf, withoutUnsteadyFigures } from '../../../scripts/bench/parts/figures.ts'
 import { PAGES, withBlock } from '../../../scripts/bench/parts/manual.ts'
 import { warmUntilSteady } from '../../../scripts/bench/parts/rounds.ts'
-import { latencyChart } from '../../../scripts/bench/requests/chart.ts'
-import type { Result, Side, Turn } from '../../../scripts/bench/requests/measure.ts'
+import type { Side, Turn } from '../../../scripts/bench/requests/measure.ts'
 import { excerptsOf } from '../../../scripts/bench/requests/publish.ts'
 import { type Row, selected, STAGES } from '../../../scripts/bench/requests/rows.ts'
 import { loadedStore } from '../../../scripts/bench/requests/store.ts'
-import { headlineTable, rowsTable } from '../../../scripts/bench/requests/tables.ts'
+import { headlineTable, rivalsTable, rowsTable, sizesTable } from '../../../scripts/bench/requests/tables.ts'
 import { PROJECT_ROOT } from '../../../scripts/release/checkout.ts'
 import { MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts'
 
@@ -47,10 +46,10 @@ test('the manual gets no figure whose spread is over a third of it', () => {
 
 test('the headline has the HTTP rows, with a range in place of an unsteady figure', () => {
   const sides = [sideOf('Quorate', { p99Ms: 10 }, { p99Ms: 50 }, { p99Ms: 123 })]
-  const results = ['five-http-put', 'five-client'].flatMap(rowsNamed).map((row) => ({ row, sides }))
+  const results = ['http-put', 'client', 'size-6'].flatMap(rowsNamed).map((row) => ({ row, sides }))
   expect(headlineTable(results).split('\n').slice(2)).toEqual([
     '| Writes, 1 in flight | 1,000 | 1 | 10–120 | 100 |',
-    '| Writes, 64 in flight | 1,000 | 1 | 10–120 | 100 |',
+    '| Writes, 96 in flight | 1,000 | 1 | 10–120 | 100 |',
   ])
 })
 
@@ -59,26 +58,32 @@ test('a row in which an operation failed is marked', () => {
   expect(rowsTable([{ row: rowsNamed('hot-get')[0]!, sides }], 'none')).toContain('| `hot-get` FAILED |')
 })
 
-test('the chart draws a point hollow if the store fell behind the rate', () => {
-  const results = rowsNamed('latency-put').map((row): Result => ({ row, sides: [sideOf('Quorate', {})] }))
-  const chart = latencyChart(results)
-  expect(chart).not.toContain('NaN')
-  // The store serves 1,000 a second, so it keeps up with three rates. Each rate has two points, and the legend has one.
-  expect(chart.match(/<circle [^>]*fill="#/g)).toHaveLength(6)
-  expect(chart.match(/<circle [^>]*fill="none"/g)).toHaveLength(5)
+test('the table of sizes has a line for each size and for TLS', () => {
+  const results = ['http', 'size', 'tls'].flatMap(rowsNamed).map((row) => {
+    const cpuMicroseconds = row.callers + (row.operation === 'put' ? 1000 : 0) + (row.scenario.name === 'tls' ? 10 : 0)
+    return { row, sides: [sideOf('Quorate', { cpuMicroseconds })] }
+  })
+  expect(sizesTable(results).split('\n').slice(2)).toEqual([
+    '| 3 | 96 | 1,100 |',
+    '| 6 | 190 | 1,200 |',
+    '| 12 | 380 | 1,400 |',
+    '| 12, one caller in all | 1 | 1,000 |',
+    '| 3, with TLS | 110 | 1,100 |',
+  ])
 })
 
-test('the chart draws only the range of an unsteady figure', () => {
-  const side = sideOf('Quorate', { p99Ms: 10 }, { p99Ms: 50 }, { p99Ms: 90 })
-  const chart = latencyChart(rowsNamed('latency-put').map((row): Result => ({ row, sides: [side] })))
-  // Each of five rates has two bars and the point of its p50, and the legend has one point.
-  expect(chart.match(/<path [^>]*opacity="0.7"/g)).toHaveLength(10)
-  expect(chart.match(/<circle /g)).toHaveLength(6)
+test("the table of rivals divides Quorate's CPU time by the other store's", () => {
+  const own = sideOf('Quorate', {})
+  const results = [
+    { row: rowsNamed('hot-get')[0]!, sides: [own] },
+    { row: rowsNamed('pipelined-lww-put')[0]!, sides: [own, sideOf('Redis', { cpuMicroseconds: 8 })] },
+  ]
+  expect(rivalsTable(results).split('\n').slice(2)).toEqual(['| Redis | Writes, 1,024 in flight | 100 | 8 | 13 |'])
 })
 
 test.each([
   ['resp-get-1', 3],
-  ['resp-get-16', 16],
+  ['resp-get-64', 64],
 ])('the row %s uses the first %i callers', async (name, count) => {
   const [row] = rowsNamed(name) as [Row]
   const used = new Set<number>()
@@ -102,33 +107,24 @@ test('loading repeats a failed write once, and gives up if it fails again', asyn
   await expect(load(['timeout', 'timeout'])).rejects.toThrow('loading the keys into Quorate: 1 of 1 tasks failed')
 })
 
-test('a run at a fixed rate sends what is due, and does not count the wait of its idle callers', async () => {
-  const [row] = rowsNamed('latency-put-250') as [Row]
-  let calledAt = 0
-  const call = (): Promise<null[]> => Promise.resolve([null]).finally(() => (calledAt = performance.now()))
-  const store = await loadedStore('Quorate', [1], Array(64).fill({ depth: 1, call }), { ...row.scenario, keys: 100 })
-  const from = performance.now()
-  const { operations, seconds } = await store.run(row, 0.1)
-  expect(operations).toBe(25)
-  // The idle callers wait for another 64 calls, which is 256 ms.
-  expect(from + seconds * 1000).toBeLessThan(calledAt + 128)
-})
-
 const read = (file: string): string => readFileSync(join(PROJECT_ROOT, file), 'utf8')
 
-test('each block that a benchmark publishes by name is on exactly one page', () => {
+test('each block that a benchmark publishes by name is on a page', () => {
   const names = globSync('scripts/bench/**/*.ts', { cwd: PROJECT_ROOT }).flatMap(
     (file) => read(file).match(/(?<=\bpublish(?:Block|WithCaption)\(\s*')[^']+/g) ?? [],
   )
   const pagesWith = (name: string): string[] => PAGES.map(read).filter((page) => withBlock(page, name, 'new') !== page)
-  expect(names.length).toBeGreaterThan(15)
-  expect(names.filter((name) => pagesWith(name).length !== 1)).toEqual([])
+  expect(names.length).toBeGreaterThan(10)
+  expect(names.filter((name) => pagesWith(name).length === 0)).toEqual([])
 })
 
-test('the manual has a block for each table, and the benchmark a row for each cost of the planner', () => {
-  const page = PAGES.map(read).join('')
-  const tables = new Set(STAGES.flatMap(({ scenarios }) => scenarios.map(({ table = '' }) => table)))
-  expect([...tables].filter((table) => withBlock(page, table, 'new') === page)).toEqual(['latency'])
+test.each(['machine', 'headline', 'failures'])('the README repeats the block %s of the performance page', (name) => {
+  const blockOf = (file: string): string | undefined => read(file).split(`<!-- bench ${name} -->`)[1]?.split('<!--')[0]
+  expect(blockOf('README.md')).toMatch(/\d/)
+  expect(blockOf('README.md')).toBe(blockOf('docs/reference/performance.md'))
+})
+
+test('the benchmark has a row for each cost of the planner', () => {
   expect(rowsNamed('all').map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(MEASURED_ROWS)))
 })
 
@@ -143,8 +139,9 @@ test('a figure leaves out the turns that did not measure it', () => {
 })
 
 test.each([
-  ['the cost is steady', [100, 50, 40, 39, 10], 4],
-  ['its last step', [512, 256, 128, 64, 32, 16, 8, 4, 2, 1], 8],
+  ['the cost is steady', [100, 40, 40, 39, 40, 39, 10], 6],
+  ['the cost is steady, despite one noisy step', [300, 250, 200, 400, 120, 100, 80, 80, 80, 80, 80, 80], 11],
+  ['its last step', Array.from({ length: 30 }, (_, step) => 0.9 ** step), 24],
 ])('a warm-up goes on until %s', async (_, costs, expected) => {
   let steps = 0
   await warmUntilSteady(() => Promise.resolve(costs[steps++] ?? 0))

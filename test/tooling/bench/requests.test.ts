@@ -13,8 +13,8 @@ function requests(args: string, path = process.env['PATH']): Promise<{ stdout: s
 
 test.each([
   ['memcached', `no row's name begins with "memcached"`],
-  ['hot-get --against none --write', 'it also needs the row hot-cached-get'],
-  ['latency --against none --write', 'etcd is not on the PATH'],
+  ['hot-get --against none --write', '--write needs the name "all"'],
+  ['all --against none --write', 'etcd is not on the PATH'],
   ['--against no-such-commit', 'cannot take commit no-such-commit'],
 ])('%s is a usage error', async (args, message) => {
   const stderr: unknown = expect.stringContaining(message)
