@@ -18,7 +18,7 @@ import { type Contest, measure, profile, type Result } from './requests/measure.
 import { publish } from './requests/publish.ts'
 import { startQuorate, type Tree } from './requests/quorate.ts'
 import { startRedis } from './requests/redis.ts'
-import { type Row, selected, type Stage, STAGES } from './requests/rows.ts'
+import { selected, type Stage, STAGES } from './requests/rows.ts'
 import type { Store } from './requests/store.ts'
 import { footprintTable, rowsTable } from './requests/tables.ts'
 
@@ -26,7 +26,7 @@ const ROWS = STAGES.flatMap((stage) => selected(stage, ['all']))
 const NAMES = [...Map.groupBy(ROWS, ({ scenario }) => scenario).values()].map(
   (rows) => `  ${rows.map(({ name }) => name).join(' ')}`,
 )
-const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 7] [--warm-up 20000] [--keys COUNT]
+const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 9] [--warm-up 20000] [--keys COUNT]
   [--turn-ms MS] [--profile DIRECTORY] [--write]
 
 A name is "all", "footprint", a row, or the first words of a row. The default is "resp http client". The rows are:
@@ -36,7 +36,7 @@ const { values: flags, positionals } = readArguments(
     allowPositionals: true,
     options: {
       against: { type: 'string' },
-      rounds: { type: 'string', default: '7' },
+      rounds: { type: 'string', default: '9' },
       'warm-up': { type: 'string', default: '20000' },
       /** An upper limit on each scenario's number of keys, which shortens their loading. */
       keys: { type: 'string', default: '1000000' },
@@ -87,36 +87,29 @@ await inSession(async (session) => {
   if (commit !== 'none') trees.push({ name: release, root: checkOut(commit, hasFootprint ? BUILD_PATHS : []).root })
   const machine = `${[machineLine(), ...rivals.flatMap((rival) => RIVALS[rival].version ?? [])].join(', ')}.`
   process.stdout.write(`${machine}\n`)
-  const results: Result[] = []
-  // A stage that fails does not take the others' results with it.
-  for (const stage of STAGES) {
-    const rows = selected(stage, names)
-    if (rows.length === 0) continue
-    await inScope(session, (scope) => resultsOf(scope, stage, rows, trees)).then((own) => {
-      report(own)
-      results.push(...own)
-    }, fail)
-  }
-  const footprints = hasFootprint ? await inScope(session, (scope) => footprintsOf(scope, trees)) : []
+  const results = chosen.length > 0 ? await session.scoped((scope) => resultsOf(scope, trees)) : []
+  if (results.length > 0) report(results)
+  const footprints = hasFootprint ? await session.scoped((scope) => footprintsOf(scope, trees)) : []
   if (hasFootprint) process.stdout.write(`\n${footprintTable(footprints)}\n`)
   if (!flags.write) return
-  if (results.length < ROWS.length) throw new Error('nothing was written, because a stage failed')
   publish(machine, results, footprints)
   printStatus("The figures are now in the manual and in the planner's costs.")
 })
 
-/** `--write` needs the results of every stage, so a stage that fails then gets a second try with new servers. */
-async function inScope<T>(session: Session, stage: (scope: Session) => Promise<T>): Promise<T> {
-  try {
-    return await session.scoped(stage)
-  } catch (error) {
-    if (!flags.write || session.isEnding()) throw error
-    printStatus(`Repeating a stage that failed: ${String(error)}`)
-    return session.scoped(stage)
-  }
+/** All stages run at once and share their rounds, or a slow minute of the machine would pass for the cost of a size. */
+async function resultsOf(session: Session, trees: Tree[]): Promise<Result[]> {
+  const contests: Contest[] = []
+  for (const stage of STAGES) contests.push(...(await contestsOf(session, stage, trees)))
+  const results = await measure(contests, schedule)
+  for (const { row, stores } of contests)
+    if (flags.profile !== undefined && stores[0])
+      printStatus(await profile(stores[0], row, resolve(flags.profile, row.name)))
+  return results
 }
 
-async function resultsOf(session: Session, stage: Stage, rows: readonly Row[], trees: Tree[]): Promise<Result[]> {
+async function contestsOf(session: Session, stage: Stage, trees: Tree[]): Promise<Contest[]> {
+  const rows = selected(stage, names)
+  if (rows.length === 0) return []
   const clusters = await Promise.all(trees.map((tree) => startQuorate(session, tree, stage)))
   const contests: Contest[] = []
   for (const [scenario, own] of Map.groupBy(rows, (row) => row.scenario)) {
@@ -128,20 +121,14 @@ async function resultsOf(session: Session, stage: Stage, rows: readonly Row[], t
     if (rival?.version) stores.push(await rival.start(session, sized, stage.nodes))
     contests.push(...own.map((row) => ({ row, stores })))
   }
-  const results = await measure(contests, schedule)
-  for (const { row, stores } of contests)
-    if (flags.profile !== undefined && stores[0])
-      printStatus(await profile(stores[0], row, resolve(flags.profile, row.name)))
-  return results
+  return contests
 }
 
 function report(results: readonly Result[]): void {
   process.stdout.write(`\n${rowsTable(results, release)}\n`)
   for (const { row, sides } of results)
-    for (const failure of sides.flatMap(({ failures }) => failures)) fail(`${row.name}: ${failure}`)
-}
-
-function fail(reason: unknown): void {
-  printStatus(String(reason))
-  process.exitCode = 1
+    for (const failure of sides.flatMap(({ failures }) => failures)) {
+      printStatus(`${row.name}: ${failure}`)
+      process.exitCode = 1
+    }
 }

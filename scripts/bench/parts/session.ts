@@ -14,8 +14,6 @@ export interface Session {
   folder(place?: string): string
   /** Runs `work` in a session of its own, whose cleanups run as soon as it ends. */
   scoped<T>(work: (session: Session) => Promise<T>): Promise<T>
-  /** Whether the cleanups have begun, for example after Ctrl-C. */
-  isEnding(): boolean
 }
 
 /** Runs `main` and sets the exit status to 1 if it throws. */
@@ -32,7 +30,7 @@ export async function inSession(main: (session: Session) => Promise<void>): Prom
     })
   }
   try {
-    await main(sessionOf(stops, () => ending !== null))
+    await main(sessionOf(stops))
   } catch (error) {
     if (!interrupted) {
       process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`)
@@ -42,9 +40,8 @@ export async function inSession(main: (session: Session) => Promise<void>): Prom
   await end()
 }
 
-function sessionOf(stops: Stop[], isEnding: () => boolean): Session {
+function sessionOf(stops: Stop[]): Session {
   return {
-    isEnding,
     onEnd: (stop) => void stops.push(stop),
     folder(place = tmpdir()) {
       const made = mkdtempSync(join(place, 'quorate-bench-'))
@@ -57,7 +54,7 @@ function sessionOf(stops: Stop[], isEnding: () => boolean): Session {
       const end = (): Promise<void> => (ending ??= endAll(own))
       stops.push(end)
       try {
-        return await work(sessionOf(own, () => ending !== null))
+        return await work(sessionOf(own))
       } finally {
         await end()
       }

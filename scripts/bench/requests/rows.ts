@@ -27,7 +27,7 @@ export interface Row {
   readonly callers: number
 }
 
-/** Scenarios that share their nodes and their rounds. */
+/** Scenarios that share their nodes. */
 export interface Stage {
   readonly nodes: number
   /** Whether the nodes have TLS, tokens and encrypted links. */
