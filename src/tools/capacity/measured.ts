@@ -44,18 +44,18 @@ export interface CostModel {
 
 /** The CPU microseconds of one operation, summed over all nodes, by benchmark row. */
 export const MEASURED_ROWS = {
-  'http-get-96': 85.3,
-  'http-put-96': 203,
-  'size-12-get-384': 327,
-  'size-12-put-384': 600,
-  'size-12-get-1': 2374,
-  'size-12-put-1': 4937,
-  'pipelined-lww-get': 14.7,
-  'pipelined-lww-put': 59,
-  'large-get': 104,
-  'large-put': 552,
-  'hot-get': 141,
-  'hot-cached-get': 41.5,
+  'http-get-96': 47.6,
+  'http-put-96': 144,
+  'size-12-get-384': 199,
+  'size-12-put-384': 426,
+  'size-12-get-1': 843,
+  'size-12-put-1': 2298,
+  'pipelined-lww-get': 10.2,
+  'pipelined-lww-put': 47.3,
+  'large-get': 78.8,
+  'large-put': 545,
+  'hot-get': 53.7,
+  'hot-cached-get': 28.4,
 }
 /**
  * The planner allows this multiple of a request's measured CPU time. A node of a plan is not saturated, so fewer of its
@@ -64,8 +64,8 @@ export const MEASURED_ROWS = {
 export const CPU_MARGIN = 1.3
 /** The bytes of one operation between the client and its node, and between the nodes. */
 export const MEASURED_TRAFFIC = {
-  'http-get-96': { clientBytes: 797, peerBytes: 36 },
-  'http-put-96': { clientBytes: 711, peerBytes: 350 },
+  'http-get-96': { clientBytes: 792, peerBytes: 40.2 },
+  'http-put-96': { clientBytes: 738, peerBytes: 355 },
 }
 /** The replicas that those reads and writes reached, and the sizes of their keys and values. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
