@@ -22,16 +22,19 @@ const sockets: Socket[] = []
 async function start(limits: Partial<HttpLimits> = {}): Promise<void> {
   node = await startNode()
   gate = Promise.withResolvers()
-  for (const [key, bytes] of Object.entries({ large: MIB, small: 1 })) {
-    const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(bytes, 'x') }
-    await node.coordinator.put({ bucket: 'b', key, content, timeoutMs: 1000 })
-  }
+  await store('large', MIB)
+  await store('small', 1)
   const { get: read } = node.coordinator
   vi.spyOn(node.coordinator, 'get').mockImplementation(async (options) => {
     if (options.key.startsWith('slow')) await gate.promise
     return read(options.key.startsWith('large') ? { ...options, key: 'large' } : options)
   })
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits })
+}
+
+async function store(key: string, bytes: number): Promise<void> {
+  const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(bytes, 'x') }
+  await node.coordinator.put({ bucket: 'b', key, content, timeoutMs: 1000 })
 }
 
 afterEach(async () => {
@@ -72,9 +75,10 @@ test('1000 large reads get a bounded response, and most are never carried out', 
   expect(results.filter(({ code }) => code === 'result-too-large')).toHaveLength(984)
   expect(results.at(-1)?.status).toBe(204)
   expect(node.asked.length).toBeLessThan(128)
-  // The next batch expects large values too.
+  // The next batch expects large values too. Its keys have values of their own, so that its reads are not coalesced.
+  for (let index = 0; index < 60; index++) await store(`own${index}`, MIB)
   node.asked.length = 0
-  await batch(gets('large', 60))
+  await batch(gets('own', 60))
   expect(node.asked.length).toBeLessThan(60)
 })
 
