@@ -12,6 +12,7 @@ import {
   TimeoutError,
   UnavailableError,
 } from '../../../src/clients/client/index.ts'
+import { Topology } from '../../../src/clients/client/routing/topology.ts'
 import { clock } from '../../../src/clients/client/time.ts'
 import { problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
@@ -304,6 +305,21 @@ test('a timeout during a retry repeats the last answer of the node', async () =>
     { reason: { code: 'aborted', attempts } },
     { reason: { code: 'timeout', attempts } },
   ])
+})
+
+test('a call goes on if a breaker closes just after it has found no usable address', async () => {
+  const bucket = bucketAt(await stubNode('reset', success(200, 'c', 1)))
+  const chooseAddress = Topology.prototype.choose
+  let nowMs = clock.now()
+  const now = vi.spyOn(clock, 'now').mockImplementation(() => nowMs)
+  const choose = vi.spyOn(Topology.prototype, 'choose').mockImplementation(function (this: Topology, ...given) {
+    const chosen = chooseAddress.apply(this, given)
+    if (chosen === null) nowMs += 1000
+    return chosen
+  })
+  onTestFinished(() => [now, choose].forEach((spy) => spy.mockRestore()))
+  expect(await bucket.get('k')).toBe(1)
+  expect(choose).toHaveReturnedWith(null)
 })
 
 describe('with failFast', () => {

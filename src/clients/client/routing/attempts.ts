@@ -40,7 +40,9 @@ type State = 'idle' | 'queued' | 'sent' | 'draining' | 'ended'
 export type Action<Address, T> =
   | { readonly type: 'send'; readonly address: Address; readonly timeoutMs: number }
   | { readonly type: 'pause'; readonly ms: number }
-  | { readonly type: 'await-address' | 'await-abandoned' }
+  /** No address was usable at `since`. The wait must start from that time, or it misses a breaker that has just closed. */
+  | { readonly type: 'await-address'; readonly since: number }
+  | { readonly type: 'await-abandoned' }
   | { readonly type: 'succeed'; readonly result: T }
   | { readonly type: 'fail'; readonly error: unknown }
 
@@ -220,7 +222,7 @@ export class Attempts<Address, T> {
   }
 
   #endRound(now: number): Action<Address, T> {
-    if (this.tried.length === 0) return { type: 'await-address' }
+    if (this.tried.length === 0) return { type: 'await-address', since: now }
     const action = this.#backOff(this.#retryAfterMs, now)
     this.tried = []
     this.#retryAfterMs = 0

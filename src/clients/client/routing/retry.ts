@@ -64,7 +64,7 @@ export async function withRetries<T extends { readonly ok: true }>(
       if (action.type === 'send') action = await send(action.address, action.timeoutMs)
       else if (action.type === 'await-abandoned') action = attempts.onAbandonedEnd((await abandoned) ?? null)
       else {
-        await (action.type === 'pause' ? call.pause(action.ms) : untilUsable(topology, call, clock.now()))
+        await (action.type === 'pause' ? call.pause(action.ms) : untilUsable(topology, call, action.since))
         action = attempts.onReady(clock.now())
       }
     } catch (error) {
