@@ -30,7 +30,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
   const textOf = async (bucket: string, key: string): Promise<string> => (await fetch(urlOf(bucket, key))).text()
   const open = async (bucket: string, key: string, on = page): Promise<void> => {
     await on.goto(`${cluster.urls[0]}/console#/data?${new URLSearchParams({ bucket, key }).toString()}`)
-    await on.getByRole('heading', { name: key.replace(/\W.*/s, '') }).waitFor()
+    await on.getByRole('heading', { level: 2, name: key.replace(/\W.*/s, '') }).waitFor()
   }
   const editor = () => page.getByRole('textbox', { name: 'Value', exact: true })
   const saved = (on = page): Promise<void> => on.getByRole('status').getByText('Saved').waitFor()
@@ -165,7 +165,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
       const bucket = `odd${Buffer.from(key).toString('hex')}`
       await put(bucket, key, 'old')
       await page.goto(`${cluster.urls[0]}/console#/data?bucket=${bucket}`)
-      await page.getByRole('heading', { name: bucket }).waitFor()
+      await page.getByRole('heading', { level: 1, name: bucket }).waitFor()
       await page.getByRole('region', { name: 'Keys' }).getByRole('link').click()
       await press(page, 'Edit')
       await editor().fill('new')
