@@ -1,4 +1,4 @@
-# One node of a cluster: `docker run -e QUORATE_NAME=node-0 -v quorate:/data -p 7480:7480 quorate:0.10.0`. The image needs no writable root
+# One node of a cluster: `docker run -e QUORATE_NAME=node-0 -v quorate:/data -p 7480:7480 quorate:0.11.0`. The image needs no writable root
 # (`--read-only` works) and no init process; pass `--init` if you start other processes in the container. Without it, a stop signal is
 # also missed while Linux loads Node.js, and has no effect while the node waits for settings from a pipe.
 
