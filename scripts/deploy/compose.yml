@@ -39,6 +39,8 @@ x-node: &node
 
 x-settings: &settings # tasks.quorate resolves to all nodes, and is looked up repeatedly.
   QUORATE_JOIN: tasks.quorate
+  # The nodes need no tokens, because their ports are published only on 127.0.0.1.
+  QUORATE_INSECURE: 'true'
   QUORATE_RESP_PORT: 7482
   # Not published, because the Sentinel names addresses inside the network.
   QUORATE_SENTINEL_PORT: 26379

@@ -140,6 +140,7 @@ export class Cluster {
       if (others.length > 0) flags.push('--join', others.map((place) => `${place.host}:${place.peer}`).join(','))
       if (others.length > 0 && !options.grows) flags.push('--expect', String(count))
       if (zoneOf) flags.push('--zone', zoneOf(index))
+      if (network && !options.isSecure) flags.push('--insecure')
       flags.push('--dev', ...security, ...args)
       if (options.servesRedis)
         flags.push('--resp-port', String(ports.client + 2), '--sentinel-port', String(ports.client + 3))

@@ -35,10 +35,7 @@ export interface HttpServerOptions extends Pick<
   /** 0 picks a free port. */
   readonly port: number
 
-  /**
-   * Names under which a browser may reach the node, besides `host`, `localhost` and IP addresses. Host is checked if
-   * the node listens on loopback only, or if this list is not empty.
-   */
+  /** Names under which a browser may reach the node, besides `host`, `localhost` and IP addresses. `*` allows all. */
   readonly allowedHosts?: readonly string[]
 
   /** Null or absent: plain HTTP. */
@@ -71,7 +68,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     ...options,
     admission,
     ownCertificate: () => tls?.certificate() ?? null,
-    allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
+    allowedHosts: [host, ...allowedHosts],
   })
   const connections = new Connections(app.server)
   // TLS is attached after `connections`, which needs decrypted sockets, and before the limit, which counts handshakes.

@@ -53,7 +53,7 @@ export function resolveConfig(input: ConfigInput): ConfigOutcome {
   for (const winner of winners) violations.push(...takeListenPort(winner, values, provenance))
   for (const setting of SETTINGS) {
     if (values.has(setting.name)) continue
-    const { value, from } = defaultOf(setting, input)
+    const { value, from } = defaultOf(setting, input, values)
     values.set(setting.name, value)
     provenance.set(setting.name, { source: 'default', from })
   }
@@ -103,11 +103,23 @@ function takeListenPort(
   return []
 }
 
-function defaultOf(setting: Setting, input: ConfigInput): { readonly value: unknown; readonly from: string } {
+/** `values` has every setting that comes before this one in `SETTINGS`. */
+function defaultOf(
+  setting: Setting,
+  input: ConfigInput,
+  values: ReadonlyMap<SettingName, unknown>,
+): { readonly value: unknown; readonly from: string } {
+  if (setting.name === 'peerEncryption') return { value: defaultPeerEncryption(values), from: DEFAULT.from }
   if (setting.name === 'name') return { value: defaultName(input.hostname), from: DEFAULT.from }
   if (setting.name !== 'memoryBytesMax') return { value: structuredClone(setting.default), from: DEFAULT.from }
   const { bytes, reason } = defaultMemoryBudget(input.memoryLimit)
   return { value: bytes, from: reason === null ? DEFAULT.from : `${DEFAULT.from} (${reason})` }
+}
+
+function defaultPeerEncryption(values: ReadonlyMap<SettingName, unknown>): Settings['peerEncryption'] {
+  const secrets = values.get('secret')
+  const hasSecret = Array.isArray(secrets) && secrets.length > 0
+  return hasSecret && values.get('secretRollout') === 'off' ? 'required' : 'preferred'
 }
 
 /** `data` and `memory` are one choice: the source with the higher precedence makes it. */

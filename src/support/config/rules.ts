@@ -73,7 +73,7 @@ export function rulesBroken(settings: Settings): Violation[] {
   rule(
     settings.secretRollout === 'off' || (settings.secret.length > 0 && settings.peerEncryption !== 'required'),
     'secretRollout',
-    `secretRollout is ${settings.secretRollout}, which needs --secret and --peer-encryption preferred`,
+    `secretRollout is ${settings.secretRollout}, which needs --secret and excludes --peer-encryption required`,
   )
   rule(
     settings.removeAfter === null || settings.hostsMin !== null,

@@ -73,7 +73,8 @@ function switched(description: string): Type.TBoolean {
   return Type.Boolean({ kind: 'boolean', default: false, description, expected: 'true or false' })
 }
 
-function choice<Name extends string>(description: string, names: readonly Name[], value: Name): Type.TUnsafe<Name> {
+/** Without `value`, the default depends on other settings. */
+function choice<Name extends string>(description: string, names: readonly Name[], value?: Name): Type.TUnsafe<Name> {
   const expected = `one of: ${names.join(', ')}`
   return Type.Unsafe<Name>(Type.Enum([...names], { kind: 'enum', default: value, description, expected }))
 }
@@ -192,14 +193,14 @@ export const SettingsSchema = Type.Object({
     'off',
   ),
   peerEncryption: choice(
-    'with a secret: preferred also links in plain text with nodes that cannot encrypt, required does not',
+    'required, or preferred to link in plain text too (default: required with --secret and without --secret-rollout)',
     PEER_ENCRYPTIONS,
-    'preferred',
   ),
   authFile: file('file of tokens from "quorate token create"; clients then need one; reloaded when it changes'),
   tlsCert: file('certificate chain in PEM form; clients then use HTTPS; reloaded when it changes'),
   tlsKey: file('private key of the certificate, in PEM form'),
   allowPlainHttp: switched('with a certificate: serve plain HTTP on the same port too, while clients move to HTTPS'),
+  insecure: switched('listen beyond loopback without --auth-file or --secret, which gives any host full access'),
   partitions: Type.Integer({
     kind: 'integer',
     minimum: 1,

@@ -2,7 +2,6 @@
 
 import { afterEach, describe, expect, type MockInstance, test, vi } from 'vitest'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
-import { resolveListenAddresses } from '../../../src/server/http/connections/listeners.ts'
 import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
@@ -106,12 +105,6 @@ describe('Host', () => {
       expect(await send('GET /healthz', `Host: ${host}`, BROWSER), host).toBe('ok')
     for (const host of ['localhost.other.test', '127.0.0.1.other.test', 'a.db.test', 'xlab.test', 'xlocalhost'])
       expect(await send('GET /healthz', `Host: ${host}`, BROWSER), host).toBe('host-not-allowed')
-  })
-
-  test('only loopback addresses enable the check by default', async () => {
-    const hosts = ['127.0.0.1', '127.8.0.1', '::1', '::ffff:127.0.0.1', '0.0.0.0', '::', '192.0.2.1']
-    const resolved = await Promise.all(hosts.map(resolveListenAddresses))
-    expect(resolved.map(({ isLoopback }) => isLoopback)).toEqual([true, true, true, true, false, false, false])
   })
 })
 

@@ -70,7 +70,7 @@ describe.runIf(hasIpv6 || process.platform === 'linux')('on the second address o
 test('a failure to accept is reported, and the server keeps running', async () => {
   const app = await buildHttpApp({ node: await startNode(), logger: null })
   const errors: unknown[] = []
-  const addresses = { first: '127.0.0.1', others: [], isLoopback: true }
+  const addresses = { first: '127.0.0.1', others: [] }
   const { port } = await listen(app, addresses, 0, (error) => errors.push(error))
   const failure = Object.assign(new Error('accept EMFILE'), { code: 'EMFILE' })
   app.server.emit('error', failure)

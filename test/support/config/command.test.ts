@@ -87,7 +87,7 @@ describe('spellings', () => {
       { allowedOrigins: ['https://app.example', 'http://[::1]:5173'] },
     ],
   ])('QUORATE_%s=%s', async (name, text, expected) => {
-    expect(await values([], { [`QUORATE_${name}`]: text })).toMatchObject(expected)
+    expect(await values(['--insecure'], { [`QUORATE_${name}`]: text })).toMatchObject(expected)
   })
 
   it.each(['a ::1', '"a, ::1"', '"a","[::1]"', 'a;::1;', 'a\r\n::1\r\n', '["a", "[::1]:7481"]', 'http://a/ [::1]'])(
@@ -117,10 +117,10 @@ describe('spellings', () => {
   })
 
   it('gives the port of a listen address the precedence of its source', async () => {
-    expect(await values(['--port', '1'], { QUORATE_HOST: 'a:2' })).toMatchObject({ host: 'a', port: 1 })
-    expect(await values(['--host', 'a:2'], { QUORATE_PORT: '1' })).toMatchObject({ port: 2 })
-    expect(await values(['--host', 'a:2', '--port', '2'])).toMatchObject({ port: 2 })
-    expect(await refusal(['--host', 'a:2', '--port', '1'])).toContain('give the port once')
+    expect(await values(['--port', '1'], { QUORATE_HOST: 'localhost:2' })).toMatchObject({ host: 'localhost', port: 1 })
+    expect(await values(['--host', 'localhost:2'], { QUORATE_PORT: '1' })).toMatchObject({ port: 2 })
+    expect(await values(['--host', 'localhost:2', '--port', '2'])).toMatchObject({ port: 2 })
+    expect(await refusal(['--host', 'localhost:2', '--port', '1'])).toContain('give the port once')
   })
 
   it.each(Object.entries(ENCODINGS))('reads files in %s with CRLF', async (_, encode) => {

@@ -111,6 +111,17 @@ describe('precedence', () => {
     expect(() => effective({ flags: { peerEncryption: 'required' } })).toThrow('set --secret')
   })
 
+  it.each([
+    [{}, 'preferred'],
+    [{ secret: 's' }, 'required'],
+    [{ secret: 'old,new', secretRollout: 'off' }, 'required'],
+    [{ secret: 's', secretRollout: 'accept' }, 'preferred'],
+    [{ secret: 's', secretRollout: 'send' }, 'preferred'],
+    [{ secret: 's', peerEncryption: 'preferred' }, 'preferred'],
+  ])('with %j, encryption between peers is %s', (flags, expected) => {
+    expect(effective({ flags }).settings.peerEncryption).toBe(expected)
+  })
+
   it('treats data and memory as one choice, made by the source with the higher precedence', () => {
     expect(effective({ flags: { memory: true }, env: { QUORATE_DATA: '/data' } }).settings).toMatchObject({
       memory: true,

@@ -50,7 +50,7 @@ export class Containers {
       ...['hosts', 'resolv.conf'].map((file) => `mount --bind ${etc}/${file} /etc/${file}`),
     ]
     const dir = join(this.#folder, name)
-    const everywhere = ['--host', '0.0.0.0', '--peer-host', '0.0.0.0']
+    const everywhere = ['--host', '0.0.0.0', '--peer-host', '0.0.0.0', '--insecure']
     return new NodeProcess({
       name,
       ...PORTS,

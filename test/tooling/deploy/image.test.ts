@@ -38,12 +38,19 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
     )
   })
 
+  test('does not start without tokens and a secret', { timeout: 60_000 }, () => {
+    expect(image.run(image.entry)).toEqual({
+      status: 2,
+      output: expect.stringMatching(/QUORATE_AUTH_FILE[^]*QUORATE_SECRET_FILE.*QUORATE_INSECURE/) as unknown,
+    })
+  })
+
   test(
     'serves, passes its own health check, stores a value, restores it from a pipe, and shuts down cleanly',
     { timeout: 120_000 },
     async () => {
       expect(image.run(image.healthCheck).status).toBe(1)
-      const [program = '', ...args] = image.command(image.entry)
+      const [program = '', ...args] = image.command(['env', 'QUORATE_INSECURE=true', ...image.entry])
       const node = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
       const exited = once(node, 'exit')
       let output = ''

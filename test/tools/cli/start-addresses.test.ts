@@ -1,15 +1,19 @@
 // The addresses that a node listens on and advertises, and its warnings and errors about them.
 
 import { once } from 'node:events'
+import { existsSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { createServer } from 'node:net'
+import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
+import { formatAuthFile } from '../../../src/tools/cli/startup/auth-file.ts'
 import { warnOfWeakSecret } from '../../../src/tools/cli/startup/start-warnings.ts'
 import { choosePort, explainingListen, isLoopback, isWildcard } from '../../../src/server/io/listen-address.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { IPV6_LOOPBACK } from '../../server/io/ipv6.ts'
-import { put, StartedNode, WITHIN_MS } from './started-node.ts'
+import { runCli } from './fake-node.ts'
+import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
 
 vi.setConfig({ testTimeout: 2 * WITHIN_MS })
 
@@ -62,9 +66,11 @@ test('port 0 becomes a port that is neither taken, nor chosen twice, nor one tha
   expect(Math.min(first, ...chosen)).toBeGreaterThan(60_999)
 })
 
-/** Returns the status of a browser's request that has `name` as its Host. */
-function statusAs(url: string, name: string): Promise<number | undefined> {
-  const headers = { host: name, origin: `http://${name}`, 'user-agent': 'Mozilla/5.0', 'sec-fetch-site': 'same-origin' }
+const BROWSER = { 'user-agent': 'Mozilla/5.0', 'sec-fetch-site': 'same-origin' }
+
+/** Returns the status of a request that has `name` as its Host. By default it looks like a browser's. */
+function statusAs(url: string, name: string, others: object = BROWSER): Promise<number | undefined> {
+  const headers = { host: name, ...others }
   return new Promise((resolve, reject) => {
     const target = { host: '127.0.0.1', port: new URL(url).port, path: '/v1/cluster', headers, agent: false }
     request(target, (response) => resolve(response.resume().statusCode))
@@ -79,10 +85,56 @@ test('a browser may use the advertised host and the allowed hosts of a node on l
   expect(statuses).toEqual([200, 200, 403])
 })
 
-test('a node beyond loopback warns that it has no secret, and answers under any name', async () => {
-  const node = new StartedNode({ memory: true, host: '0.0.0.0', advertise: 'db.test' })
-  expect(await statusAs(await node.ready(), 'other.test')).toBe(200)
-  expect(node.stderr).toMatch(/"level":"warn".*0\.0\.0\.0.*beyond loopback without a secret/)
+describe('beyond loopback', () => {
+  const SECRET = 'Zq7xWv9Kj3YpB2dLr8TfGh5N'
+  const EVERYWHERE = { QUORATE_HOST: '0.0.0.0', QUORATE_PEER_HOST: '::' }
+  const SECURED = { ...EVERYWHERE, QUORATE_AUTH_FILE: 'auth.json', QUORATE_SECRET: SECRET }
+
+  test.each<[Record<string, string>, string[]]>([
+    [EVERYWHERE, ['authFile', 'secret']],
+    [{ ...EVERYWHERE, QUORATE_INSECURE: 'false' }, ['authFile', 'secret']],
+    [{ ...EVERYWHERE, QUORATE_INSECURE: 'true' }, []],
+    [{ QUORATE_HOST: '198.51.100.7' }, ['authFile']],
+    [{ QUORATE_HOST: '0' }, ['authFile']],
+    [{ QUORATE_PEER_HOST: '198.51.100.7' }, ['secret']],
+    [{ QUORATE_HOST: 'localhost', QUORATE_PEER_HOST: '::1', QUORATE_ADVERTISE: '198.51.100.7' }, []],
+    [SECURED, []],
+    [{ ...SECURED, QUORATE_SECRET_ROLLOUT: 'accept' }, []],
+    [{ ...SECURED, QUORATE_AUTH_FILE: '' }, ['authFile']],
+    [{ ...SECURED, QUORATE_SECRET: '' }, ['secret']],
+    [{ ...SECURED, QUORATE_SECRET: ' , ' }, ['secret']],
+    [{ ...SECURED, QUORATE_SECRET: '""' }, ['secret']],
+    [{ ...SECURED, QUORATE_SECRET: 'null' }, ['secret']],
+  ])('with %j, quorate config asks for %j', async (env, missing) => {
+    const { status, stdout } = await runCli(['config', '--json'], { env })
+    const { violations = [] } = JSON.parse(stdout) as { violations?: { setting: string }[] }
+    expect([status, violations.map(({ setting }) => setting)]).toEqual([missing.length > 0 ? 2 : 0, missing])
+  })
+
+  test.each([
+    [{ host: '0.0.0.0', secret: SECRET, 'resp-port': 0, 'sentinel-port': 0 }, '--auth-file'],
+    [{ host: '0.0.0.0', processes: 2 }, '--auth-file'],
+    [{ 'peer-host': '0.0.0.0' }, '--secret'],
+  ])('a start with %j ends before it creates anything, and names %s and --insecure', async (flags, missing) => {
+    const data = join(scratchDirectory(), 'data')
+    const node = new StartedNode({ data, ...flags })
+    expect([await node.ended, existsSync(data)]).toEqual([2, false])
+    expect(node.stderr).toMatch(new RegExp(`${missing} .* --insecure `))
+  })
+
+  test('a node without tokens refuses a browser under another name, and serves programs under any', async () => {
+    const url = await new StartedNode({ memory: true, host: '0.0.0.0', insecure: true, advertise: 'db.test' }).ready()
+    const statuses = await Promise.all(['db.test', 'localhost', 'other.test'].map((name) => statusAs(url, name)))
+    expect(statuses).toEqual([200, 200, 403])
+    expect(await statusAs(url, 'other.test', {})).toBe(200)
+  })
+
+  test('a node with tokens asks a browser for one under any name', async () => {
+    const authFile = join(scratchDirectory(), 'auth.json')
+    writeFileSync(authFile, formatAuthFile([]))
+    const url = await new StartedNode({ memory: true, host: '0.0.0.0', 'auth-file': authFile }).ready()
+    expect(await statusAs(url, 'other.test')).toBe(401)
+  })
 })
 
 test.each([
@@ -131,7 +183,7 @@ describe('an address that cannot be bound', () => {
   })
 
   test.each(['host', 'peer-host'])('a --%s that this machine does not have', async (flag) => {
-    const node = new StartedNode({ memory: true, [flag]: '198.51.100.7' })
+    const node = new StartedNode({ memory: true, insecure: true, [flag]: '198.51.100.7' })
     expect(await node.ended).toBe(1)
     expect(node.stderr).toContain(`198.51.100.7 is not an address of this machine (EADDRNOTAVAIL). Give --${flag} `)
   })

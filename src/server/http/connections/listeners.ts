@@ -13,7 +13,6 @@ export interface ListenAddresses {
   readonly first: string
   /** The host's other loopback addresses. Empty unless `first` is one. */
   readonly others: readonly string[]
-  readonly isLoopback: boolean
 }
 
 export interface Listeners {
@@ -35,8 +34,7 @@ function isLoopbackAddress(address: string): boolean {
 
 export async function resolveListenAddresses(host: string): Promise<ListenAddresses> {
   const [first = host, ...rest] = new Set((await lookup(host, { all: true })).map(({ address }) => address))
-  const isLoopback = isLoopbackAddress(first)
-  return { first, others: isLoopback ? rest.filter(isLoopbackAddress) : [], isLoopback }
+  return { first, others: isLoopbackAddress(first) ? rest.filter(isLoopbackAddress) : [] }
 }
 
 /**

@@ -8,6 +8,7 @@ import { UsageError } from '../../command/exit-status.ts'
 import { defaultMemoryBudget } from '../../../support/config/memory-default.ts'
 import { resolveConfig, type Configuration } from '../../../support/config/resolve.ts'
 import { SETTINGS, type Setting, type SettingKind, type SettingName } from '../../../support/config/settings.ts'
+import type { Violation } from '../../../support/config/sources.ts'
 import { decodeText } from '../../../support/config/text-file.ts'
 import { formatBytes } from '../../../support/config/units.ts'
 import { machineMemory } from '../../../server/io/machine-memory.ts'
@@ -92,11 +93,15 @@ export function configurationOf(command: Command, io: CommandIo): Configuration 
     for (const warning of warnings) warn(io, warning)
     return outcome.configuration
   }
-  const { violations } = outcome
+  throw refusalOf(outcome.violations, command)
+}
+
+/** The error that ends a command whose settings cannot be used. */
+export function refusalOf(violations: readonly Violation[], command: Command): UsageError {
   const heading =
     violations.length === 1 ? 'A setting cannot be used:' : `${violations.length} settings cannot be used:`
   const lines = [heading, ...violations.map((violation) => `  ${violation.message}`)]
-  throw new UsageError(lines.join('\n'), nodeFlags(command).json ? { violations } : undefined)
+  return new UsageError(lines.join('\n'), nodeFlags(command).json ? { violations } : undefined)
 }
 
 /** Returns `/` if the working directory has been deleted. A node whose paths are absolute can still run then. */

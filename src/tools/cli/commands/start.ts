@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { flushCompileCache } from 'node:module'
 import { type Command, Option } from 'commander'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { warningOf } from '../../../support/config/doubts/doubt.ts'
 import type { Configuration } from '../../../support/config/resolve.ts'
 import type { Settings } from '../../../support/config/settings.ts'
 import { QuorateError } from '../../../errors.ts'
@@ -15,10 +16,11 @@ import { styled, warn, type CommandIo } from '../terminal/command-io.ts'
 import type { ComposedNode } from '../startup/compose-node.ts'
 import { renamedHostWarning } from '../startup/default-directory.ts'
 import { tuneEngine } from '../startup/engine-flags.ts'
+import { openPorts } from '../startup/open-ports.ts'
 import { onNpmGone } from '../processes/npm-parent.ts'
 import { receiveOrders, report, REPORT_RING } from '../processes/member-process.ts'
 import { processCount } from '../processes/plan.ts'
-import { addSettingFlags, configurationOf } from '../arguments/setting-flags.ts'
+import { addSettingFlags, configurationOf, refusalOf } from '../arguments/setting-flags.ts'
 import { requestForcedExit } from '../processes/forced-exit.ts'
 import { packageVersion } from '../version.ts'
 
@@ -56,7 +58,7 @@ export function register(command: Command, io: CommandIo): void {
     .action(async ({ withParent = false, member }: StartFlags) => {
       const orders = member === undefined ? null : await receiveOrders()
       if (member !== undefined && orders === null) throw new UsageError('--member needs a supervisor; use --processes')
-      const { settings, doubts } = orders ?? startConfiguration(command, io)
+      const { settings, doubts } = orders ?? (await startConfiguration(command, io))
       // A closed pipe or a full disk behind stdout or stderr must not end the node.
       const outputs = standardOutputs()
       let node: ComposedNode | undefined
@@ -87,8 +89,14 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-function startConfiguration(command: Command, io: CommandIo): Configuration {
+async function startConfiguration(command: Command, io: CommandIo): Promise<Configuration> {
   const configuration = configurationOf(command, io)
+  const open = await explained(openPorts(configuration.settings))
+  if (open.length > 0) {
+    // A doubt may name the cause, such as a misspelled variable.
+    for (const doubt of configuration.doubts) warn(io, warningOf(doubt))
+    throw refusalOf(open, command)
+  }
   const warning = renamedHostWarning(configuration)
   if (warning !== null) warn(io, warning)
   return configuration

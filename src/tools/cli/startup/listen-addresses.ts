@@ -30,6 +30,13 @@ export interface NodeAddresses {
   readonly peers: Endpoint
 }
 
+export function listenAddresses(settings: Settings): Record<keyof NodeAddresses, ListenAddress> {
+  return {
+    clients: { host: settings.host, port: settings.port, hostFlag: '--host', portFlag: '--port' },
+    peers: { host: settings.peerHost, port: settings.peerPort, hostFlag: '--peer-host', portFlag: '--peer-port' },
+  }
+}
+
 /**
  * Addresses are advertised before anything listens, so port 0 becomes a free port here. Rejects with `config` for an
  * unusable host.
@@ -37,8 +44,7 @@ export interface NodeAddresses {
 export async function nodeAddresses(settings: Settings): Promise<NodeAddresses> {
   const advertise = settings.advertise === null ? null : parseAddress(settings.advertise)
   const host = advertise?.host ?? null
-  const clients = { host: settings.host, port: settings.port, hostFlag: '--host', portFlag: '--port' }
-  const peers = { host: settings.peerHost, port: settings.peerPort, hostFlag: '--peer-host', portFlag: '--peer-port' }
+  const { clients, peers } = listenAddresses(settings)
   const [forClients, forPeers] = await Promise.all([
     endpoint(clients, host, null),
     // A port in --advertise is the peer port.

@@ -20,19 +20,11 @@ export function warnOfWeakSecret(
   endpoints: readonly Pick<Endpoint, 'listening' | 'isLoopback'>[],
 ): void {
   const exposed = endpoints.filter(({ isLoopback }) => !isLoopback).map(({ listening }) => listening)
-  if (exposed.length === 0) return
-  const advice = 'Give every node the same random secret (QUORATE_SECRET or QUORATE_SECRET_FILE)'
-  if (secrets.length === 0) {
-    logger.warn(
-      { listening: exposed },
-      `listening beyond loopback without a secret: anyone who reaches the peer port can join the cluster, and contexts can be forged. ${advice}`,
-    )
-  } else if (secrets.some((secret) => Buffer.byteLength(secret) < SECRET_BYTES_MIN)) {
-    logger.warn(
-      { listening: exposed },
-      `listening beyond loopback with a short secret: one of fewer than ${SECRET_BYTES_MIN} bytes can be guessed. ${advice}`,
-    )
-  }
+  if (exposed.length === 0 || secrets.every((secret) => Buffer.byteLength(secret) >= SECRET_BYTES_MIN)) return
+  logger.warn(
+    { listening: exposed },
+    `listening beyond loopback with a short secret: one of fewer than ${SECRET_BYTES_MIN} bytes can be guessed. Give every node the same random secret (QUORATE_SECRET or QUORATE_SECRET_FILE)`,
+  )
 }
 
 export function warnOfSecretRollout(logger: Logger, { secretRollout }: Settings): void {
