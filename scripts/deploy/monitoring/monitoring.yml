@@ -4,8 +4,7 @@
 # On a manager of a swarm:  docker stack deploy -c monitoring.yml -c secure.yml monitoring
 # On one machine:           docker compose -p monitoring -f monitoring.yml up -d
 #
-# Grafana listens on port 3000 of every host. Its user `admin` can send any request to the nodes, and the default password is `admin`.
-# Only the first start reads GRAFANA_PASSWORD.
+# Grafana listens on port 3000 of every host. Its first start gives the user `admin` the password GRAFANA_PASSWORD.
 # Swarm configs are immutable: increase QUORATE_MONITORING after editing one of the files.
 
 services:
@@ -31,7 +30,7 @@ services:
   grafana:
     image: grafana/grafana:12.0.2
     environment:
-      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:-admin}
+      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:?export a password for the user admin}
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/quorate.json
     configs:
       - { source: datasources, target: /etc/grafana/provisioning/datasources/quorate.yml }

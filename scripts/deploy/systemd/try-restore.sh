@@ -3,7 +3,7 @@
 #
 #   try-restore.sh BUCKET KEY
 #
-# The scratch node holds all of the data and asks for no token, so use a spare machine once the data is large or sensitive.
+# The scratch node holds all of the data, so use a spare machine once the data is large.
 set -eu
 bucket=${1:?name a bucket and a key} key=${2:?name a bucket and a key}
 url=http://127.0.0.1:9480
@@ -13,7 +13,12 @@ newest=$(ls -t /var/backups/quorate/*/*.backup | head -1) base=()
 [[ $newest == *full.backup ]] || base=(--base "${newest%/*}/full.backup")
 
 scratch=$(mktemp -d -p /var/tmp)
-quorate start --data "$scratch/data" --port 9480 --peer-port 9481 >"$scratch/stdout" &
+# The token and the secret keep the machine's other users out of both ports.
+unset QUORATE_TOKEN_FILE QUORATE_SECRET_FILE
+token=$(quorate token create --auth-file "$scratch/auth.json" --name drill --scope admin)
+secret=$(head -c 32 /dev/urandom | base64)
+export QUORATE_TOKEN=$token
+QUORATE_SECRET=$secret quorate start --data "$scratch/data" --port 9480 --peer-port 9481 --auth-file "$scratch/auth.json" >"$scratch/stdout" &
 node=$!
 trap 'kill $node 2>/dev/null || :; wait $node || :; rm -r "$scratch"' EXIT
 # Only the node's own line proves that the port is not another node's, which the restore would write to.

@@ -2,7 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { createServer, request } from 'node:https'
 import type { AddressInfo } from 'node:net'
@@ -32,6 +32,8 @@ const WITHIN_MS = 120_000
 interface Proxy extends AsyncDisposable {
   readonly port: number
   readonly redisPort: number
+  /** The content of all its logs. */
+  logs(): string
 }
 
 describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS }, () => {
@@ -66,7 +68,11 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     await until('nginx listens', () => existsSync(join(own, 'nginx.pid')) || nginx.exitCode !== null, WITHIN_MS)
     expect(nginx.exitCode).toBeNull()
     const stop = async (): Promise<void> => void (nginx.kill('SIGTERM') && (await exited))
-    return { port, redisPort: port + 1, [Symbol.asyncDispose]: stop }
+    const logs = (): string =>
+      globSync(join(own, '*.log'))
+        .map((file) => readFileSync(file, 'utf8'))
+        .join('')
+    return { port, redisPort: port + 1, logs, [Symbol.asyncDispose]: stop }
   }
 
   function open(method: string, path: string, body = '', headers = {}, { port } = proxy): Promise<IncomingMessage> {
@@ -180,9 +186,11 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     const { port } = dying.address() as AddressInfo
     await using other = await startProxy(cluster.nodes.map(() => ({ port, sparePort: port })))
     expect([(await ask(method, '/v1/kv/b/k', '', {}, other)).status, received]).toEqual([502, times])
+    await expect.poll(() => other.logs()).toContain(`${method} 502 from 127.0.0.1:${port}`)
+    expect(other.logs()).not.toContain('/v1/kv')
   })
 
-  test('fails no request while a node is dead', async () => {
+  test('fails no request while a node is dead, and logs the node but no key', async () => {
     await cluster.kill(1)
     for (const at of [1, 2, 3, 4, 5, 6]) {
       const value = String(at).repeat(100_000)
@@ -190,5 +198,7 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
       expect((await ask('GET', `/v1/kv/down/${at}`)).body).toBe(value)
       expect(await redis('INCR down')).toContain(`:${at}\r\n`)
     }
+    expect(proxy.logs()).toContain(`from 127.0.0.1:${cluster.nodes[1]?.port}`)
+    expect(proxy.logs()).not.toMatch(/down|\/v1\//)
   })
 })
