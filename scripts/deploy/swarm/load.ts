@@ -1,16 +1,18 @@
 // The client of try.sh, here and for Helm: writes numbered keys through any node until it is stopped, then reads back
-// every acknowledged write. The argument is the pause between writes, in milliseconds.
+// every acknowledged write. The argument is the pause between writes, in milliseconds. It fails if a write is lost, or
+// is still refused after all retries.
 
 import { setDefaultCACertificates } from 'node:tls'
 
 setDefaultCACertificates([process.env['QUORATE_TLS_CA'] ?? ''])
 const authorization = `Bearer ${process.env['QUORATE_TOKEN']}`
-const origin = 'https://quorate:7480/v1/kv/try/'
+const origin = `${process.env['QUORATE_URL'] ?? 'https://quorate:7480'}/v1/kv/try/${process.env['KEY_PREFIX'] ?? ''}`
 const retries = 20
 const pauseMs = Number(process.argv[2] ?? 5)
 const written: number[] = []
 let isStopped = false
 let refused = 0
+let failed = 0
 process.on('SIGTERM', () => {
   isStopped = true
 })
@@ -38,6 +40,7 @@ for (let key = 0; !isStopped; key++) {
     headers: { authorization, 'idempotency-key': `try-${key}` },
   })
   if (status === 201 || status === 204) written.push(key)
+  else failed++
   await new Promise((resolve) => setTimeout(resolve, pauseMs))
 }
 const lost: string[] = []
@@ -45,6 +48,8 @@ for (const key of written) {
   const { status, body } = await ask(key, { headers: { authorization, 'quorate-sloppy': '?0' } })
   if (status !== 200 || body !== `value ${key}`) lost.push(`${key}: ${status} ${body.slice(0, 100)}`)
 }
-console.log(`${written.length} writes acknowledged, ${refused} requests sent again, ${lost.length} writes lost`)
+console.log(
+  `${written.length} writes acknowledged, ${failed} failed, ${refused} requests sent again, ${lost.length} writes lost`,
+)
 for (const line of lost.slice(0, 10)) console.log(line)
-process.exit(written.length > 0 && lost.length === 0 ? 0 : 1)
+process.exit(written.length > 0 && failed + lost.length === 0 ? 0 : 1)

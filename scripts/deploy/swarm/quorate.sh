@@ -6,6 +6,7 @@
 #   QUORATE_CREDENTIALS  the directory of auth.json, ca.pem, cert.pem and key.pem
 #   QUORATE_TOKEN        the token of the `quorate` command, with the scope admin
 #   QUORATE_URL          where that command finds the nodes (default: quorate:7480)
+#   QUORATE_INSECURE     true for a stack that has no tokens or no peer secret
 
 [ -n "${BASH_VERSION-}" ] || { echo 'These functions need Bash. Run "bash", and source this file there.' >&2; return 1; }
 
@@ -107,10 +108,12 @@ redeploy() {
 # upgrade [OPTION…]: moves one zone after another to $QUORATE_IMAGE, and stops at the first failure. The options go to
 # `docker service update`. A zone that already has the image is not updated, so running this again keeps its rollback target.
 upgrade() {
-  local zone state target=${QUORATE_IMAGE:?export it first}
+  local zone state target=${QUORATE_IMAGE:?export it first} insecure=(--env-rm QUORATE_INSECURE)
+  # The variable changes in the same update as the image: an open node needs it, and an image that does not know it refuses it.
+  [[ -z ${QUORATE_INSECURE:-} ]] || insecure=(--env-add "QUORATE_INSECURE=$QUORATE_INSECURE")
   for zone in ${QUORATE_ZONES:-a b c}; do
     if ! _quorate_has_image "$zone" "$target"; then
-      retry docker service update --detach --with-registry-auth --image "$target" "$@" "quorate-${zone}_node" || return
+      retry docker service update --detach --with-registry-auth --image "$target" "${insecure[@]}" "$@" "quorate-${zone}_node" || return
     fi
     state=$(_quorate_final_state "$zone") || return
     # A finished rollback is fine if it led to the target, as it does when the operator returns all zones to the previous image.
@@ -179,6 +182,6 @@ _quorate_has_image() {
 }
 
 _quorate_report_failure() {
-  echo "The update of zone $1 ended as $2. Run \`docker service ps --no-trunc quorate-$1_node\` to see why." >&2
+  echo "The update of zone $1 ended as $2. Run \`docker service ps --no-trunc quorate-$1_node\` and \`docker service logs quorate-$1_node\` to see why." >&2
   return 1
 }

@@ -21,7 +21,6 @@ services:
       # The number of initial hosts, for the first start only. Without it a node can only join.
       QUORATE_EXPECT: ${QUORATE_EXPECT:-}
       QUORATE_SECRET_FILE: /run/secrets/quorate
-      QUORATE_PEER_ENCRYPTION: ${QUORATE_PEER_ENCRYPTION:-required}
       QUORATE_AUTH_FILE: /run/secrets/auth
       QUORATE_TLS_CERT: /run/secrets/tls-cert
       QUORATE_TLS_KEY: /run/secrets/tls-key
@@ -33,6 +32,9 @@ services:
       # If this is empty, the node takes 75% of the limit below or of a smaller host's RAM, up to 4 GiB.
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-}
       # A name without a value is passed on only if it is exported. An image refuses a setting that it does not know, even an empty one.
+      QUORATE_PEER_ENCRYPTION:
+      QUORATE_SECRET_ROLLOUT:
+      QUORATE_INSECURE:
       QUORATE_RESP_CACHE:
       QUORATE_FEED_EPOCH:
       QUORATE_ACCEPT_LOSS:

@@ -8,6 +8,8 @@
 #   TRY_HOSTS             five engines to use instead (`unix:///…` or `tcp://…`), in no swarm, each with an image quorate:try
 #   TRY_ADVERTISE         the address that the first host advertises to the swarm
 #   TRY_NETWORK_OPTIONS   options for the overlay network, such as `--opt encrypted`
+#   TRY_PREVIOUS_IMAGE    an image of the previous release on all of TRY_HOSTS. The cluster then starts on it without tokens or TLS, and
+#                         is first upgraded, rolled back, upgraded again and secured.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
@@ -21,6 +23,7 @@ fi
 
 export QUORATE_IMAGE=quorate:try QUORATE_MEMORY_BYTES_MAX=1GiB QUORATE_MEMORY_LIMIT=2G
 unset QUORATE_PROCESSES QUORATE_ZONES QUORATE_STACK_FILE QUORATE_CREDENTIALS QUORATE_URL QUORATE_PEER_ENCRYPTION QUORATE_ALLOW_PLAIN_HTTP
+unset QUORATE_SECRET_ROLLOUT QUORATE_INSECURE
 source ./quorate.sh
 
 # on N ARGUMENT…: runs the docker client of host N.
@@ -124,15 +127,50 @@ has_members() {
     ! grep -Eq '"status": ?"(unreachable|filling|joining|leaving)"' <<<"$cluster"
 }
 
+form() {
+  for zone in a b c; do QUORATE_EXPECT=3 deploy "$zone" --resolve-image never >/dev/null; done
+  until_true 300 'three nodes form a cluster' has_members 3
+}
+
+# start_load URL PREFIX: a write without a context would be a sibling of an earlier one, so each load has keys of its own.
+start_load() {
+  QUORATE_TOKEN=$load_token docker run -d --name quorate-load --no-healthcheck --network quorate -e QUORATE_TOKEN -e QUORATE_URL="$1" \
+    -e KEY_PREFIX="$2" -e QUORATE_TLS_CA="$(cat "$QUORATE_CREDENTIALS/ca.pem")" --entrypoint node quorate:try \
+    --disable-warning=ExperimentalWarning --input-type=module-typescript -e "$(cat load.ts)" >/dev/null
+}
+
+check_load() {
+  docker stop -t 600 quorate-load >/dev/null
+  docker logs quorate-load
+  [ "$(docker inspect -f '{{.State.ExitCode}}' quorate-load)" -eq 0 ] || fail 'writing, or reading back the acknowledged writes'
+  docker rm quorate-load >/dev/null
+}
+
+secure_an_open_stack() {
+  local open=$QUORATE_CREDENTIALS/open.yml
+  local -x QUORATE_URL=http://quorate:7480
+  grep -Ev '^ +QUORATE_(AUTH_FILE|TLS_CERT|TLS_KEY):' stack.yml >"$open"
+  QUORATE_IMAGE=$TRY_PREVIOUS_IMAGE QUORATE_STACK_FILE=$open form
+  start_load "$QUORATE_URL" open
+  ! upgrade --no-resolve-image >/dev/null || fail 'refusing to run open without QUORATE_INSECURE'
+  ready >/dev/null
+  say 'Swarm has undone an upgrade without QUORATE_INSECURE'
+  QUORATE_INSECURE=true upgrade --no-resolve-image >/dev/null || fail 'upgrading the open stack'
+  say 'the open stack is upgraded'
+  QUORATE_IMAGE=$TRY_PREVIOUS_IMAGE upgrade --no-resolve-image >/dev/null || fail 'rolling the open stack back'
+  say 'the open stack is rolled back'
+  QUORATE_INSECURE=true upgrade --no-resolve-image >/dev/null || fail 'upgrading the open stack again'
+  QUORATE_ALLOW_PLAIN_HTTP=true redeploy --resolve-image never >/dev/null || fail 'securing the open stack'
+  say 'the stack is upgraded again, and has tokens'
+  check_load
+}
+
 for n in 1 2 3; do label "$n"; done
-for zone in a b c; do QUORATE_EXPECT=3 deploy "$zone" --resolve-image never >/dev/null; done
-until_true 300 'three nodes form a cluster' has_members 3
+if [ -n "${TRY_PREVIOUS_IMAGE:-}" ]; then secure_an_open_stack; else form; fi
 [ "$(quorate cluster --json | grep -Eo '"linkEncrypted": ?true' | wc -l)" -eq 2 ] || fail 'encrypting the links'
 [[ $(QUORATE_TOKEN='' quorate cluster 2>&1) == *unauthenticated* ]] || fail 'refusing a client without a token'
 
-QUORATE_TOKEN=$load_token docker run -d --name quorate-load --no-healthcheck --network quorate -e QUORATE_TOKEN \
-  -e QUORATE_TLS_CA="$(cat "$QUORATE_CREDENTIALS/ca.pem")" --entrypoint node quorate:try \
-  --disable-warning=ExperimentalWarning --input-type=module-typescript -e "$(cat load.ts)" >/dev/null
+start_load https://quorate:7480 secure
 
 QUORATE_EXPECT='' QUORATE_PROCESSES=2 redeploy --resolve-image never >/dev/null || fail 'the redeployment'
 until_true 300 'three hosts run two processes each, without QUORATE_EXPECT' has_members 6
@@ -177,7 +215,5 @@ stop 4
 remove "${hosts[3]}" >/dev/null || fail 'removing a host'
 until_true 300 'a dead host is removed' has_members 6
 
-docker stop -t 600 quorate-load >/dev/null
-docker logs quorate-load
-[ "$(docker inspect -f '{{.State.ExitCode}}' quorate-load)" -eq 0 ] || fail 'reading back the acknowledged writes'
+check_load
 say 'passed'

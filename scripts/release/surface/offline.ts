@@ -53,6 +53,7 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   tlsCert: '/sample/cert.pem',
   tlsKey: '/sample/key.pem',
   allowPlainHttp: true,
+  insecure: true,
   logFormat: 'json',
   newBuckets: 'refuse',
   acceptLoss: 'd0123456789a',

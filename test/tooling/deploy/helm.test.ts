@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { IS_RELEASE } from '../../suites.ts'
-import { CHART, HAS_HELM, helm, podOf, render, settingsOf } from './chart.ts'
+import { CHART, environmentOf, HAS_HELM, helm, podOf, render, settingsOf } from './chart.ts'
 import { Pods } from './pods.ts'
 
 describe.skipIf(!HAS_HELM)(
@@ -26,6 +26,7 @@ describe.skipIf(!HAS_HELM)(
         expect: null,
         secret: ['key'],
         peerEncryption: 'required',
+        insecure: false,
         authFile: '/etc/quorate/auth/auth.json',
         tlsCert: '/etc/quorate/tls/tls.crt',
         respPort: 7482,
@@ -48,11 +49,34 @@ describe.skipIf(!HAS_HELM)(
 
     test('runs without secrets and Redis, and passes on large numbers', () => {
       const off = ['--set', 'secrets.peer=,secrets.auth=,secrets.tls=,redis.enabled=false']
-      const resources = render('db', ...off, '--set-json', 'settings={"QUORATE_MEMORY_BYTES_MAX":8589934592}')
-      const settings = { authFile: null, tlsCert: null, respPort: null, sentinelPort: null, memoryBytesMax: 2 ** 33 }
+      const resources = render(
+        'db',
+        ...off,
+        '--set-json',
+        'settings={"QUORATE_INSECURE":true,"QUORATE_MEMORY_BYTES_MAX":8589934592}',
+      )
+      const settings = {
+        insecure: true,
+        authFile: null,
+        tlsCert: null,
+        respPort: null,
+        sentinelPort: null,
+        memoryBytesMax: 2 ** 33,
+      }
       expect(settingsOf(resources)).toMatchObject(settings)
       expect(podOf(resources).spec).toMatchObject({ containers: [{ readinessProbe: { httpGet: { scheme: 'HTTP' } } }] })
       expect(podOf(resources).spec.volumes).toBeUndefined()
+    })
+
+    test('rolls an open release back to an image that refuses QUORATE_INSECURE', () => {
+      const open = ['--set', 'secrets.peer=,secrets.auth=,settings.QUORATE_INSECURE=null']
+      const resources = render('db', ...open, '--set-string', 'image.tag=0.10.0')
+      expect(environmentOf(resources, 'db', 0)).not.toHaveProperty('QUORATE_INSECURE')
+    })
+
+    test('can roll a first peer secret out', () => {
+      const settings = settingsOf(render('db', '--set', 'settings.QUORATE_SECRET_ROLLOUT=accept'))
+      expect(settings).toMatchObject({ secretRollout: 'accept', peerEncryption: 'preferred' })
     })
 
     test('listens on IPv6 if asked to, and otherwise leaves the addresses to the image', () => {
@@ -88,6 +112,8 @@ describe.skipIf(!HAS_HELM)(
       ['replica=5', 'replica'],
       ['settings.QUORATE_PROCESSES=2', 'settings.QUORATE_PROCESSES cannot be set'],
       ['settings.QUORATE_DRAIN_MS=soon', 'must be a duration'],
+      ['secrets.auth=', 'settings.QUORATE_INSECURE=true'],
+      ['secrets.peer=', 'settings.QUORATE_INSECURE=true'],
       ['cluster=My.Cluster', 'must be a DNS label'],
     ] as const)('refuses %s', ([value, why]) => {
       expect(() => render('db', '--set', value)).toThrow(why)
@@ -98,7 +124,7 @@ describe.skipIf(!HAS_HELM)(
 if (IS_RELEASE)
   describe.skipIf(!HAS_HELM)('pods of the chart', { timeout: 600_000 }, () => {
     const SOON = { timeout: 120_000, interval: 200 }
-    const PLAIN = ['--set', 'secrets.auth=,secrets.tls=,redis.enabled=false']
+    const PLAIN = ['--set', 'secrets.auth=,secrets.tls=,redis.enabled=false,settings.QUORATE_INSECURE=true']
 
     /** Three pods that have formed a cluster and take writes. The folder has a subfolder for each Secret. */
     async function install(): Promise<{ pods: Pods; folder: string }> {

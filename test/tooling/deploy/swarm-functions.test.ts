@@ -114,6 +114,14 @@ test('a repeated upgrade updates no zone twice, which would replace its rollback
   })
 })
 
+test.each([
+  ['true', '--image new --env-add QUORATE_INSECURE=true '],
+  ['', '--image new --env-rm QUORATE_INSECURE '],
+])('with QUORATE_INSECURE=%s, an upgrade changes the variable together with the image', (QUORATE_INSECURE, options) => {
+  const { changes } = run('upgrade', { QUORATE_INSECURE, QUORATE_ZONES: 'a' })
+  expect(changes).toEqual([expect.stringContaining(options)])
+})
+
 test('an upgrade stops at a zone that Swarm rolled back, and can be undone from there', () => {
   const settings = { ROLLS_BACK: 'quorate-b_node' }
   const { status, stderr, targets } = run('upgrade', settings)

@@ -19,7 +19,8 @@ cluster: ''
 # The failure domain of this release's pods. They run only on Kubernetes nodes with this topology.kubernetes.io/zone.
 zone: ''
 
-# The names of Secrets that you create. An empty name turns that protection off.
+# The names of Secrets that you create. An empty name turns that protection off, which for peer and auth also needs
+# settings.QUORATE_INSECURE.
 secrets:
   # The key "secret" holds the secret of the peer links.
   peer: quorate-peer

@@ -59,7 +59,6 @@ QUORATE_SENTINEL_PORT: {{ . }}
 {{- end }}
 {{- if .Values.secrets.peer }}
 QUORATE_SECRET_FILE: /etc/quorate/peer/secret
-QUORATE_PEER_ENCRYPTION: required
 {{- end }}
 {{- if .Values.secrets.auth }}
 QUORATE_AUTH_FILE: /etc/quorate/auth/auth.json
@@ -69,6 +68,17 @@ QUORATE_TLS_CERT: /etc/quorate/tls/tls.crt
 QUORATE_TLS_KEY: /etc/quorate/tls/tls.key
 QUORATE_TLS_CA: /etc/quorate/tls/ca.crt
 {{- end }}
+{{- end -}}
+
+{{/* Fails before a rollout would stop at a pod that refuses to run open. Images before 0.11.0 do not know QUORATE_INSECURE, and the
+version of an image with another kind of tag is unknown. */}}
+{{- define "quorate.refuseOpenPods" -}}
+{{- $isSecured := and .settings.QUORATE_AUTH_FILE .settings.QUORATE_SECRET_FILE -}}
+{{- if and (regexMatch `^v?\d+\.\d+\.\d+$` .tag) (not (or $isSecured .settings.QUORATE_INSECURE .settings.QUORATE_CONFIG)) -}}
+{{- if semverCompare ">=0.11.0" .tag -}}
+{{- fail "Without secrets.auth or secrets.peer, any pod could read all data. Name both Secrets, or add --set settings.QUORATE_INSECURE=true." -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The drain time in whole seconds, from a map of settings. It reads a duration as the node does. */}}

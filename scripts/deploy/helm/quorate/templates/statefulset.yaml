@@ -8,6 +8,8 @@
 {{- end -}}
 {{- $_ := set $settings $name $value -}}
 {{- end -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{- include "quorate.refuseOpenPods" (dict "settings" $settings "tag" $tag) -}}
 # This is apart from the pod template, so that removing the value after the first installation restarts no pod.
 apiVersion: v1
 kind: ConfigMap
@@ -74,7 +76,7 @@ spec:
           {{- end }}
       containers:
         - name: quorate
-          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          image: {{ printf "%s:%s" .Values.image.repository $tag | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           # The root of the volume belongs to root, so the node could not make it private.
           args: [start, --data, /data/quorate]
