@@ -5,6 +5,7 @@ import { readArguments, refuse } from '../support/command-line.ts'
 import { checkOut, featureLevelOf, resolveCommit, whyUnavailable } from './checkout.ts'
 import { FIXTURE_KINDS, recordFixture } from './fixture.ts'
 import { recordLossFixture } from './loss-fixture.ts'
+import { recordPlacementFixture } from './placement-fixture.ts'
 import { addRelease, recordingOf } from './releases.ts'
 import { AREAS, Facts } from './surface/facts.ts'
 import { observeOffline } from './surface/offline.ts'
@@ -60,6 +61,7 @@ if (!values['surface-only']) {
     await recordFixture(kind, release.main, folder)
   }
   if (featureLevel >= 6) await recordLossFixture(release.main, folder)
+  if (featureLevel >= 9) await recordPlacementFixture(release.main, folder)
 }
 
 const offline = new Facts()

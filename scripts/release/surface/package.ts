@@ -46,6 +46,16 @@ export async function observeClient(facts: Facts, main: string, url: string): Pr
   await driver.dispose()
 }
 
+/** `connect` throws for an option that it does not know. */
+export async function observeClientOptions(facts: Facts, main: string, url: string): Promise<void> {
+  const { connect } = (await load(sourceOfEntryPoint(join(dirname(main), '..'), './client'))) as typeof Client
+  await using client = await connect(url, { timeout: '60s', failFast: true })
+  facts.add(
+    'package',
+    `a client with failFast reads an absent key as ${typeof (await client.bucket('lww').get('absent'))}`,
+  )
+}
+
 function addMethods(facts: Facts, subject: string, object: unknown): void {
   const bases: unknown[] = [undefined, null, Object.prototype, Error.prototype, EventEmitter.prototype]
   for (let at = object; !bases.includes(at); at = Object.getPrototypeOf(at)) {

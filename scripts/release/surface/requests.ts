@@ -72,6 +72,16 @@ export async function probeKeys(probe: NodeProbe): Promise<void> {
   await probe.request('an unknown method', 'PATCH /healthz')
 }
 
+/** From feature level 9 on: the names that other stores use, which are accepted, ignored or refused. */
+export async function probeOtherNames(probe: NodeProbe): Promise<void> {
+  const put = (name: string, headers: Request['headers'], body = 'value') =>
+    probe.request(`put ${name}`, 'PUT /v1/kv/probe/other-names', { body, headers: { ...ALL, ...headers } })
+  await put('with X-Idempotency-Key', { 'x-idempotency-key': 'a' })
+  await put('another body with X-Idempotency-Key', { 'x-idempotency-key': 'a' }, 'other')
+  await put('with a context in X-Context', { 'x-context': 'latest' })
+  await probe.request('list with a W', 'GET /v1/kv/probe?w=2')
+}
+
 export async function probeAdministration(probe: NodeProbe): Promise<void> {
   const bucket = (name: string, request: Request) =>
     probe.request(`configure ${name}`, 'PUT /v1/buckets/configured', request)

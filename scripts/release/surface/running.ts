@@ -13,12 +13,13 @@ import { probeFollowing } from './following.ts'
 import { addMetrics } from './metrics.ts'
 import { probeModeCommands, probeModes } from './modes.ts'
 import { addOpenApi } from './openapi.ts'
-import { observeClient } from './package.ts'
+import { observeClient, observeClientOptions } from './package.ts'
 import { ALLOWED_ORIGIN, probeOtherOrigin } from './origins.ts'
 import { NodeProbe } from './probe.ts'
 import { probeClocksAndCombinedWrites, probeRecipes } from './recipes.ts'
 import { probeRedis, probeSentinel } from './redis.ts'
-import { probeAdministration, probeClientCommands, probeKeys } from './requests.ts'
+import { probeAdministration, probeClientCommands, probeKeys, probeOtherNames } from './requests.ts'
+import { observeSmallCluster } from './room.ts'
 import { probeSnapshots, probeSnapshotsWithoutQuorum } from './snapshots.ts'
 import { probeRecovery, probeTransactions } from './transactions.ts'
 
@@ -27,8 +28,9 @@ const STATUS_PATHS = ['/v1/cluster', '/v1/transfers', '/v1/hints', '/v1/repair',
 const WITHIN_MS = 180_000
 
 export async function observeCluster(facts: Facts, main: string): Promise<void> {
-  await using cluster = await Cluster.prepare({ nodes: 4, main, args: ARGS })
   const level = featureLevelOf(main)
+  if (level >= 9) await observeSmallCluster(facts, main)
+  await using cluster = await Cluster.prepare({ nodes: 4, main, args: ARGS })
   const hasModes = level >= 1
   const probeOf = (node: NodeProcess): NodeProbe => new NodeProbe(facts, cluster.http, node)
   const first = cluster.node(0)
@@ -89,6 +91,10 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   if (level >= 8) {
     await probeFencedWrites(probe)
     await probeConditionsAndParameters(probe)
+  }
+  if (level >= 9) {
+    await probeOtherNames(probe)
+    await observeClientOptions(facts, main, first.url)
   }
   await observeStatus()
 

@@ -17,6 +17,7 @@ import {
 import { follow, mirrorOnce } from '../../../scripts/release/follower-samples.ts'
 import { LOCKED } from '../../../scripts/release/lock-samples.ts'
 import { INTACT_PATH, type LossFixture, LOST_PATH } from '../../../scripts/release/loss-fixture.ts'
+import type { PlacementFixture } from '../../../scripts/release/placement-fixture.ts'
 import { recordingOf, releaseOf, releases } from '../../../scripts/release/releases.ts'
 import { runCommand } from '../../../scripts/release/surface/probe.ts'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
@@ -454,5 +455,18 @@ test.each(releases().filter(({ featureLevel }) => featureLevel >= 6))(
     await cluster.call(node, 'POST', '/v1/repair/accept-loss')
     expect(await read(LOST_PATH)).toBe(LOST_PATH)
     expect(await cluster.json(node, '/v1/cluster')).not.toHaveProperty('losses')
+  },
+)
+
+test.each(releases().filter(({ featureLevel }) => featureLevel >= 9))(
+  'a cluster that has grown under $version keeps its placement and its order of primaries',
+  { timeout: 2 * WITHIN_MS },
+  async ({ commit }) => {
+    const base = join(recordingOf(commit), 'placement')
+    const fixture = JSON.parse(readFileSync(`${base}.json`, 'utf8')) as PlacementFixture
+    await using cluster = await unpack(fixture, `${base}.tar.gz`, HOUR_MS)
+    // With a member down, the others could not repeat a switch of the order that they had failed to read.
+    await cluster.startNodes(cluster.nodes.slice(0, -1))
+    for (const node of cluster.serving) expect(await cluster.json(node, '/v1/ring')).toMatchObject(fixture.ring)
   },
 )
