@@ -145,6 +145,18 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     expect(await on('db1').run('ls /var/backups/quorate/*')).toBe('full.backup\n')
   })
 
+  test('keeps other users of the machine out of the scratch node', async () => {
+    const output = await on('db1').run(`(
+      quorate() {
+        [[ $1 != start ]] || exec quorate "$@"
+        [[ $1 != get ]] || { curl -s http://127.0.0.1:9480/v1/kv/greetings/hello; return; }
+        command quorate "$@"
+      }
+      export -f quorate
+      bash /opt/quorate/node_modules/quorate/scripts/deploy/systemd/try-restore.sh greetings hello)`)
+    expect(output).toContain('"code":"unauthenticated"')
+  })
+
   test('makes a differential backup next, and deletes a base only with its week', async () => {
     await on('db1').run(`(cd /var/backups/quorate
       for week in 2001-W01 2001-W02; do install -d -o quorate $week; touch -d 2001-01-14 $week/{full,7}.backup; done)`)
