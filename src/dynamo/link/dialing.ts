@@ -5,6 +5,7 @@
 import { reportIfBug } from '../../errors.ts'
 import type { Clock, Timer } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
+import type { HelloFrame } from '../../support/protocol/messages.ts'
 import { Backoff } from './backoff.ts'
 import { type JoinProblem, OWN_ADDRESS, UNRESOLVED } from './join-problems.ts'
 import type { LinkSettings } from './settings.ts'
@@ -28,6 +29,19 @@ export interface DialingOptions {
   readonly onPersistentProblem: (sentence: string, problem: JoinProblem) => void
 }
 
+type Peer = Pick<HelloFrame, 'storage' | 'peerAddress'>
+
+/** Which nodes the seeds have led to. A node has answered once it has proven the secret, even if no link came of it. */
+export interface SeedAnswers {
+  /** Whether the peer has answered at a seed's address, or advertises one. */
+  includes(peer: Peer): boolean
+  /** How many other nodes have answered. */
+  readonly count: number
+  /** Whether every address has answered or failed at least once. */
+  readonly haveBeenTried: boolean
+  readonly haveAllAnswered: boolean
+}
+
 /** How many addresses are remembered for a member whose address changes. */
 const LEARNED_MAX = 4
 /** How long a seed address that turned out to be this node's own is skipped. */
@@ -38,12 +52,20 @@ interface Target {
   addresses: string[]
   /** The address in the member table. */
   listed: string
+  /** The storage that the member was last linked with, or null. */
+  storage: string | null
   attempt: number
+  /** How long the last attempt took to fail. */
+  failedAfterMs: number
   busy: boolean
   timer: Timer | null
 }
 
 interface Seed {
+  /** The seed as configured, which has resolved to this address. */
+  readonly given: string
+  /** The storage of the peer that last answered for this address, or null. */
+  storage: string | null
   readonly backoff: Backoff
   busy: boolean
   /** Null until the first attempt has ended. */
@@ -59,12 +81,14 @@ interface SeedProblem {
   readonly since: number
 }
 
-export class Dialing {
+export class Dialing implements SeedAnswers {
   readonly #options: DialingOptions
   readonly #targets = new Map<string, Target>()
   readonly #seeds = new Map<string, Seed>()
   /** Keyed by address, or by the seed as configured if it does not resolve. */
   readonly #problems = new Map<string, SeedProblem>()
+  /** The seeds, as configured, whose last lookup has found an address. */
+  readonly #resolved = new Set<string>()
   #timer: Timer | null = null
   #running = false
   #resolving = false
@@ -102,14 +126,40 @@ export class Dialing {
     return this.#problems.values().find(({ problem }) => problem.isRefusal)?.sentence ?? null
   }
 
-  get hasTriedSeeds(): boolean {
+  get haveBeenTried(): boolean {
     if (this.#options.seeds.length === 0) return true
-    return this.#hasResolved && this.#seeds.values().every(({ lastOutcome }) => lastOutcome !== null)
+    return this.#hasResolved && this.#seeds.values().every((seed) => seed.lastOutcome !== null || hasAnswered(seed))
   }
 
-  /** Records the address that a member advertises. */
-  learn(member: string, address: string): void {
+  get haveAllAnswered(): boolean {
+    const answered = [...this.#seeds].filter(([, seed]) => hasAnswered(seed))
+    // A name such as localhost has an address in each IP family, and a node may listen on only one of them.
+    const hasAnsweredInOtherFamily = (address: string, { given }: Seed): boolean =>
+      answered.some(([other, seed]) => seed.given === given && isIpv6(other) !== isIpv6(address))
+    return (
+      this.#resolved.size === new Set(this.#options.seeds).size &&
+      this.#seeds.entries().every(([address, seed]) => hasAnswered(seed) || hasAnsweredInOtherFamily(address, seed))
+    )
+  }
+
+  get count(): number {
+    return new Set(this.#seeds.values().flatMap(({ storage }) => (storage === null ? [] : [storage]))).size
+  }
+
+  includes({ storage, peerAddress }: Peer): boolean {
+    return this.#options.seeds.includes(peerAddress) || this.#seeds.values().some((seed) => seed.storage === storage)
+  }
+
+  /** Records a peer that has proven the secret. `dialed` is null if the peer has opened the connection. */
+  noteAnswer({ storage, peerAddress }: Peer, dialed: string | null): void {
+    for (const [address, seed] of this.#seeds)
+      if (address === dialed || address === peerAddress || seed.given === peerAddress) seed.storage = storage
+  }
+
+  /** Records the storage of a linked member, and the address that it advertises. */
+  learn(member: string, address: string, storage: string | null = null): void {
     const target = this.#target(member)
+    target.storage = storage
     target.backoff.reset()
     target.attempt = 0
     if (address !== '')
@@ -154,14 +204,27 @@ export class Dialing {
     if (target === undefined) {
       const { random, settings } = this.#options
       const backoff = new Backoff(random, settings.backoffMinMs, settings.backoffMaxMs)
-      target = { backoff, addresses: [], listed: '', attempt: 0, busy: false, timer: null }
+      target = {
+        backoff,
+        addresses: [],
+        listed: '',
+        storage: null,
+        attempt: 0,
+        failedAfterMs: 0,
+        busy: false,
+        timer: null,
+      }
       this.#targets.set(member, target)
     }
     return target
   }
 
   #schedule(member: string, target: Target): void {
-    target.timer = this.#options.clock.after(target.backoff.nextMs(), () => {
+    // An attempt that timed out counts towards the pause, so a host that returns is dialed within `backoffMaxMs` even
+    // if it dropped all packets until then. A founder waits no longer than that for its former peers.
+    const pauseMs = Math.max(0, target.backoff.nextMs() - target.failedAfterMs)
+    target.failedAfterMs = 0
+    target.timer = this.#options.clock.after(pauseMs, () => {
       target.timer = null
       void this.#tryMember(member, target)
     })
@@ -174,9 +237,11 @@ export class Dialing {
     if (!this.#running || this.#options.linked(member) || target.busy) return
     if (address !== undefined) {
       target.busy = true
+      const startedAt = this.#options.clock.monotonic()
       const outcome = await this.#options.dial(address, member)
       target.busy = false
       if (outcome.kind === 'open') target.backoff.reset()
+      else target.failedAfterMs = this.#options.clock.monotonic() - startedAt
     }
     this.dialMissing()
   }
@@ -210,7 +275,9 @@ export class Dialing {
     }
     const now = this.#options.clock.monotonic()
     let isComplete = addresses.length > 0
-    if (addresses.length === 0) {
+    if (addresses.length > 0) this.#resolved.add(seed)
+    else {
+      this.#resolved.delete(seed)
       present.add(seed)
       this.#noteProblem(seed, seed, UNRESOLVED)
     }
@@ -227,7 +294,7 @@ export class Dialing {
     let seed = this.#seeds.get(address)
     if (seed === undefined) {
       const backoff = new Backoff(random, settings.backoffMinMs, settings.backoffMaxMs)
-      seed = { backoff, busy: false, lastOutcome: null, seenAt: 0, notBefore: 0 }
+      seed = { given, storage: null, backoff, busy: false, lastOutcome: null, seenAt: 0, notBefore: 0 }
       this.#seeds.set(address, seed)
     }
     const { lastOutcome } = seed
@@ -235,6 +302,7 @@ export class Dialing {
     if (lastOutcome?.kind === 'open' && linked(lastOutcome.found)) return true
     for (const [member, target] of this.#targets) {
       if (!target.addresses.includes(address) || !linked(member)) continue
+      seed.storage = target.storage
       this.#problems.delete(address)
       return true
     }
@@ -276,4 +344,12 @@ export class Dialing {
     this.#problems.set(address, { sentence, problem, since })
     if (problem.isMisconfigured || now - since >= settings.seedIntervalMs) onPersistentProblem(sentence, problem)
   }
+}
+
+function hasAnswered({ storage, lastOutcome }: Seed): boolean {
+  return storage !== null || lastOutcome?.kind === 'self'
+}
+
+function isIpv6(address: string): boolean {
+  return address.startsWith('[')
 }

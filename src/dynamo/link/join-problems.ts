@@ -4,7 +4,7 @@ import { codeOf, QuorateError } from '../../errors.ts'
 import { type EncryptionRefusal, NOT_UPGRADED } from '../../support/ports/transport.ts'
 import type { HelloFrame } from '../../support/protocol/messages.ts'
 import { clusterNamesDiffer, PLAIN_TEXT_REFUSED, SECRETS_DIFFER } from './handshake.ts'
-import type { CloseReason } from './peer-link.ts'
+import type { CloseReason, PeerLink } from './peer-link.ts'
 
 export interface JoinProblem {
   /** The rest of a sentence that begins with the address. */
@@ -51,7 +51,7 @@ export function connectProblem(error: unknown): JoinProblem {
 export function handshakeProblem(
   reason: CloseReason | null,
   mine: Pick<HelloFrame, 'name' | 'clusterName'>,
-  theirs: HelloFrame | null,
+  { claimed: theirs, goodbyeDetail }: Pick<PeerLink, 'claimed' | 'goodbyeDetail'>,
 ): JoinProblem | null {
   switch (reason) {
     case 'bad-secret':
@@ -63,6 +63,8 @@ export function handshakeProblem(
             isRefusal: theirs.clusterId !== null,
           }
         : refused('belongs to another cluster of the same name: check the address and the data directory')
+    case 'wrong-peer':
+      return goodbyeDetail === null ? null : temporary(`does not take this node yet: ${goodbyeDetail}`)
     case 'protocol':
       return misconfigured('speaks an incompatible peer protocol: check the versions of both nodes')
     case 'broken':

@@ -35,7 +35,7 @@ export function decideOnDamage(damage: Damage, options: StartOptions): 'rebuild'
 function hasPeers(damage: Damage, { name, join, expect }: StartOptions): boolean {
   const stored = damage.state.catalog.get(MEMBER_TABLE)
   if (stored && decodeStoredTable(stored).names.some((member) => member !== name)) return true
-  // With `--expect 1`, a node forms a cluster alone whatever `--join` says.
+  // With `--expect 1`, a node forms a cluster alone if no address in `--join` answers.
   const isToldOfPeers = expect === null ? join.length > 0 : expect > 1
   return mayHideMembers(damage) && isToldOfPeers
 }

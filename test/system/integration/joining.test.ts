@@ -1,5 +1,5 @@
-// Real processes that are started with a wrong --join, secret or cluster name, or without --join after they lost their
-// disk.
+// Real processes that are started with a wrong --join, secret or cluster name, without --join after they lost their
+// disk, or at the address of a dead member.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -76,25 +76,56 @@ test('a node that cannot join names the cause in its readiness and its log', OPT
   await untilExplained(misnamed, 'the cluster names differ (node-2 has', '--cluster must be the same')
 })
 
-test('the first node stops after losing its disk, and rejoins as its message says', OPTIONS, async () => {
+/** Grows a cluster from node-0 to two nodes, stores a key, and then destroys node-0 with its directory. */
+async function loseFirstOfTwo(): Promise<NodeProcess> {
   const first = await ready(start(0))
-  const second = await ready(start(1, '--join', peerAddress(0)))
+  const second = await ready(start(1, '--join', peerAddress(0), '--log-level', 'debug'))
   const isSettled = async (): Promise<boolean> => (await ask(second, '/v1/cluster')).includes('"change":null')
   await until('the second node has joined', isSettled, WITHIN_MS)
   expect(await ask(second, '/v1/kv/orders/1', { method: 'PUT', body: 'paid' })).toMatch(/^201/)
   await first.kill()
   rmSync(first.plan.dir, { recursive: true })
+  return second
+}
 
-  for (const run of ['on an empty directory', 'on the directory that it kept']) {
-    const again = start(0)
-    expect(await again.exited, run).toEqual({ code: 1, signal: null })
-    expect(logOf(again), run).toContain('node-1 lists it as a member of cluster')
-    expect(logOf(again), run).toContain(`--join ${peerAddress(1)}`)
-    expect(readdirSync(first.plan.dir), run).not.toEqual([])
+test('the first node rejoins with its usual command after losing its disk', OPTIONS, async () => {
+  await loseFirstOfTwo()
+  const again = start(0)
+  const isRebuilt = async (): Promise<boolean> => {
+    const answer = await ask(again, '/v1/kv/orders/1')
+    expect(answer).not.toMatch(/^404/)
+    return answer === '200 paid'
   }
-  expect(nodes.at(-1)?.reportedReady).toBe(false)
+  await until('the key is rebuilt', isRebuilt, WITHIN_MS)
+})
 
-  rmSync(first.plan.dir, { recursive: true })
+test("a stranger at a dead member's address is not pulled into its cluster", OPTIONS, async () => {
+  const second = await loseFirstOfTwo()
+  const flags = ['--join', peerAddress(3), '--expect', '2']
+  const stranger = NodeProcess.at('stranger', ports[0]!, join(scratch, 'stranger'), flags)
+  nodes.push(stranger)
+  stranger.start()
+  const hasRefused = (): boolean => logOf(second).split('stranger is in no cluster yet').length > 2
+  await until('the old cluster has called twice', hasRefused, WITHIN_MS)
+  expect(await ask(second, '/v1/cluster')).not.toContain('stranger')
+  expect(await ask(stranger, '/readyz')).toContain('1 more member is expected')
+})
+
+test('the first node stops if its peer returns late, and rejoins as its message says', OPTIONS, async () => {
+  await (await loseFirstOfTwo()).kill()
+  const alone = await ready(start(0))
+  start(1)
+  expect(await alone.exited).toEqual({ code: 1, signal: null })
+  const again = start(0)
+  expect(await again.exited).toEqual({ code: 1, signal: null })
+  for (const run of [alone, again]) {
+    expect(logOf(run)).toContain('node-1 lists it as a member of cluster')
+    expect(logOf(run)).toContain(`--join ${peerAddress(1)}`)
+  }
+  expect(again.reportedReady).toBe(false)
+  expect(readdirSync(alone.plan.dir)).not.toEqual([])
+
+  rmSync(alone.plan.dir, { recursive: true })
   const rebuilt = await ready(start(0, '--join', peerAddress(1)))
   await until('the key is rebuilt', async () => (await ask(rebuilt, '/v1/kv/orders/1')) === '200 paid', WITHIN_MS)
 })

@@ -7,6 +7,9 @@
 //
 //   searching → linking → asking → replacing → entered
 //
+// An empty directory may mean a first start or a lost disk. So a node forms a cluster only after it has listened for
+// long enough that any former peer has dialed it again. If one does, the node replaces its old storage instead.
+//
 // Invariants: a frozen formation view is durable before it is published. A node whose frozen view can no longer form a
 // cluster stops and restarts with a new storage identity.
 
@@ -20,9 +23,11 @@ import type { Identity } from '../../../core/membership/identity.ts'
 import type { ClusterParams, MemberTable } from '../../../core/membership/member-table.ts'
 import { pendingRemovals } from '../../../core/removal/replacements.ts'
 import { ExcludedError, QuorateError } from '../../../errors.ts'
+import type { SeedAnswers } from '../../link/dialing.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { PeerPresence } from './admission.ts'
 import { PersistentRefusal } from './persistent-refusal.ts'
+import type { Newcomer } from './strangers.ts'
 import type { Table } from './table-encoding.ts'
 
 export interface ClusterEntryDeps extends Pick<PeerPresence, 'linkedStorageOf'> {
@@ -31,6 +36,9 @@ export interface ClusterEntryDeps extends Pick<PeerPresence, 'linkedStorageOf'> 
   readonly params: ClusterParams
   /** How many initial members to wait for; null to join an existing cluster. */
   readonly expect: number | null
+  readonly seeds: SeedAnswers
+  /** How long this node listens for former peers before it forms a cluster. */
+  readonly formerPeersWaitMs: number
   readonly monotonic: () => number
   /** The failure timeout: a member that has been silent for this long is considered down. */
   readonly silenceMs: number
@@ -80,6 +88,12 @@ export class ClusterEntry {
   #state: EntryState = { step: 'searching', cluster: null }
   /** Null unless this node is an initial member, that is, was started with `--expect`. */
   #formation: ClusterFormation | null = null
+  /** The formation of a sole initial member. It is complete from the start, so it is held back until `#mayFormAt`. */
+  #soleFormation: ClusterFormation | null = null
+  /** The monotonic time at which the wait for former peers ends. */
+  #mayFormAt = Infinity
+  /** The monotonic time at which the table of the discovered cluster last arrived. */
+  #heardAt = -Infinity
   /** The formation view that peers may see. It lags behind a frozen view until that is durable. */
   #publishedView: FormationView | null = null
   /** Tracks refusals from peers that belong to another cluster. */
@@ -104,12 +118,28 @@ export class ClusterEntry {
     const view = bytes ? decodeFormationView(bytes) : null
     // After corruption the storage has a new identity, and a view frozen under the old one no longer applies.
     const isMine = view?.candidates.some(({ name, storage: id }) => name === self.name && id === self.storage)
-    this.#formation = new ClusterFormation(self, { ...params, expect }, isMine ? view : null)
+    const formation = new ClusterFormation(self, { ...params, expect }, isMine ? view : null)
+    if (expect === 1) this.#soleFormation = formation
+    else this.#formation = formation
   }
 
-  /** Publishes the first view. A sole initial member forms its cluster immediately. */
+  /** Publishes the first view. Call once the peer port listens. */
   async start(): Promise<void> {
+    this.#mayFormAt = this.#deps.monotonic() + this.#deps.formerPeersWaitMs
+    this.#formAloneIfDue()
     await this.#publish()
+  }
+
+  /** What decides which peers this node links to. */
+  get newcomer(): Newcomer {
+    const { self, expect, seeds } = this.#deps
+    return { self, expect, seeds, candidates: this.#formation?.candidates ?? [], foundId: this.#foundId }
+  }
+
+  /** The id of the discovered cluster. Null also if it has fallen silent, so that another one may take its place. */
+  get #foundId(): string | null {
+    const { monotonic, silenceMs } = this.#deps
+    return monotonic() - this.#heardAt < silenceMs ? (this.#state.cluster?.clusterId ?? null) : null
   }
 
   /**
@@ -142,6 +172,7 @@ export class ClusterEntry {
     const { cluster } = this.#state
     if (cluster) return describeJoin(cluster, this.#deps.self.name)
     if (this.#formation) return describeFormation(this.#formation.status)
+    if (this.#soleFormation) return 'listening for former peers, before forming a new cluster'
     return 'no member of the cluster has answered yet'
   }
 
@@ -165,21 +196,24 @@ export class ClusterEntry {
     await this.#publish()
   }
 
-  /** Handles the member table of an existing cluster. */
-  find(table: MemberTable): void {
-    const { self } = this.#deps
+  /** Handles the member table of an existing cluster, unless this node is joining another one. */
+  find(table: MemberTable): 'found' | 'foreign-cluster' {
+    const { self, monotonic } = this.#deps
     if (table.storageOf(self.name) === self.storage) {
       const announced = table.announce(self)
       if (announced !== 'unknown-member') this.#enter(announced, undefined)
-      return
+      return 'found'
     }
+    if (this.#foundId !== null && this.#foundId !== table.clusterId) return 'foreign-cluster'
+    this.#heardAt = monotonic()
     const state = this.#state
     if (state.step === 'searching') {
-      this.#state = { step: 'linking', cluster: table, foundAt: this.#deps.monotonic() }
-      return
+      this.#state = { step: 'linking', cluster: table, foundAt: monotonic() }
+      return 'found'
     }
     const merged = state.cluster?.merge(table) ?? table
     this.#state = { ...state, cluster: merged === 'foreign-cluster' ? table : merged }
+    return 'found'
   }
 
   /**
@@ -202,6 +236,7 @@ export class ClusterEntry {
    * over.
    */
   async form(): Promise<void> {
+    this.#formAloneIfDue()
     const formation = this.#formation
     if (!formation || this.#state.step === 'entered') return
     const { monotonic, linkedStorageOf, resetIdentity, onFatal } = this.#deps
@@ -222,13 +257,19 @@ export class ClusterEntry {
     onFatal(new QuorateError('cluster', 'the cluster was formed without this node; restart it and it will join'))
   }
 
+  #formAloneIfDue(): void {
+    const status = this.#soleFormation?.status
+    const isDue = this.#state.step === 'searching' && this.#deps.monotonic() >= this.#mayFormAt
+    if (isDue && status?.state === 'formed') this.#enter(status.table, undefined)
+  }
+
   #noteProgress(formation: ClusterFormation, now: number): void {
     const summary = `${formation.candidates.length} ${formation.excludedByCount}`
     if (summary !== this.#lastProgress.summary) this.#lastProgress = { summary, at: now }
   }
 
   #isDueToFreeze(formation: ClusterFormation, now: number): boolean {
-    if (formation.frozen || this.#state.step !== 'searching') return false
+    if (formation.frozen || this.#state.step !== 'searching' || now < this.#mayFormAt) return false
     const { debounceMs, silenceMs } = this.#deps
     // Nodes that froze a view without this node will soon either add it or start over, so wait longer.
     const waitMs = formation.excludedByCount > 0 ? silenceMs : debounceMs

@@ -1,6 +1,6 @@
-// Stops a node that has lost its disk and formed a new cluster by mistake. A node on an empty directory cannot tell a
-// first start from a lost disk, so it may form a cluster and serve empty buckets. The mistake shows when a former peer
-// connects: that peer has another cluster id, yet its member table lists this node.
+// Stops a node that has lost its disk and formed a new cluster by mistake. That happens if no former peer could reach
+// it while it listened for them (`cluster-entry.ts`). The mistake shows when one connects later: that peer has another
+// cluster id, yet its member table lists this node.
 //
 // A stray node of an unrelated cluster with the same cluster name, secret and node names looks the same, and must not
 // stop a healthy cluster. So this node stops only if both of these hold:

@@ -16,7 +16,7 @@ import type { LostCluster } from './lost-cluster.ts'
 export interface RefusedJoinDeps {
   readonly self: string
   readonly storage: Storage
-  readonly links: Pick<PeerLinks, 'joinRefusal' | 'hasTriedSeeds'>
+  readonly links: Pick<PeerLinks, 'joinRefusal' | 'seeds'>
   readonly lostCluster: LostCluster
   readonly table: () => MemberTable | null
   readonly onFatal: (error: QuorateError) => void
@@ -32,7 +32,7 @@ export class RefusedJoin {
 
   /** Whether the first answer of a `--join` address may still stop this node. */
   get awaitsAnswer(): boolean {
-    return this.#mayStop && !this.#deps.links.hasTriedSeeds
+    return this.#mayStop && !this.#deps.links.seeds.haveBeenTried
   }
 
   get findings(): Finding[] {
