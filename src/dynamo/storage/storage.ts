@@ -83,15 +83,15 @@ export interface StorageOptions extends Partial<ValueLimits> {
   /** The catalog entries of which the manifest keeps a second copy. Each change of one costs two more syncs. */
   readonly copiedCatalogNames?: readonly string[]
   /**
-   * Called if recovery finds damage, before any file is changed. It throws to refuse the start. If it changes a copied
-   * catalog entry of the state, that is durable once the storage is open.
+   * Called if recovery finds damage or files of two moments, before any file is changed. It throws to refuse the start.
+   * If it changes a copied catalog entry of the state, that is durable once the storage is open.
    */
   readonly onDamage?: (damage: Damage) => 'rebuild' | 'accept-loss'
 }
 
 export type Damage = Pick<
   Recovered,
-  'corrupted' | 'damageId' | 'hasReadErrors' | 'isEndLost' | 'catalogStatusOf' | 'state'
+  'corrupted' | 'segmentAfterManifest' | 'damageId' | 'hasReadErrors' | 'isEndLost' | 'catalogStatusOf' | 'state'
 >
 
 export type RecordChange = 'created' | 'replaced' | 'removed'
@@ -219,7 +219,8 @@ export class Storage {
     const disk = new MeteredDisk(options.disk)
     const recovered = await recover({ disk, clock, random, logger, newState })
     const { state, keys, isNew, wasClean, corrupted, hasReadErrors, repeatAt } = recovered
-    const decision = corrupted.length > 0 ? options.onDamage?.(recovered) : undefined
+    const isDamaged = corrupted.length > 0 || recovered.segmentAfterManifest !== null
+    const decision = isDamaged ? options.onDamage?.(recovered) : undefined
     let tornBytes: number
     try {
       await disk.measureRest()

@@ -1,5 +1,6 @@
 // Decides whether a node may start on a damaged data directory. A member with peers rebuilds from them. A sole member
-// has the only copy, and a start would make its loss final, so it needs the operator's consent.
+// has the only copy, and a start would make its loss final, so it needs the operator's consent. So does every node
+// whose directory mixes the files of two moments, because only the operator knows which of them was meant.
 
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import { type BucketTable, decodeBucketTable } from '../../core/membership/bucket-entries.ts'
@@ -24,10 +25,12 @@ const NAMED_FILES_MAX = 5
 
 /** Throws `storage-damaged` if the node must not start. It also marks the buckets whose settings may be lost. */
 export function decideOnDamage(damage: Damage, options: StartOptions): 'rebuild' | 'accept-loss' {
+  const isAccepted = options.acceptLoss?.includes(damage.damageId) === true
+  if (damage.segmentAfterManifest !== null && !isAccepted) throw new QuorateError('storage-damaged', explainMix(damage))
   const canRebuild = hasPeers(damage, options)
   if (damage.catalogStatusOf(BUCKET_TABLE) === 'outdated') markUnknownModes(damage.state, bucketsOf(damage), canRebuild)
   if (canRebuild) return 'rebuild'
-  if (options.acceptLoss?.includes(damage.damageId)) return 'accept-loss'
+  if (isAccepted) return 'accept-loss'
   if (holdsOnlyCaches(damage)) return 'rebuild'
   throw new QuorateError('storage-damaged', explain(damage, options.name))
 }
@@ -60,6 +63,14 @@ function holdsOnlyCaches(damage: Damage): boolean {
     else if (entry.revision > 0) return false
   }
   return caches.size > 0 && state.memtable.buckets().every((bucket) => caches.has(bucket))
+}
+
+function explainMix({ segmentAfterManifest, damageId }: Damage): string {
+  return (
+    `the data directory mixes the files of two moments: ${segmentAfterManifest} is later than the manifest, as when an archive is unpacked over a directory. No file was changed. ` +
+    'To restore the archive, move the directory aside and unpack the archive into an empty one. ' +
+    `To go on with what is left of the later state instead, start once with --accept-loss ${damageId}`
+  )
 }
 
 function explain(damage: Damage, name: string): string {

@@ -35,7 +35,7 @@ import {
   type CorruptionListener,
 } from '../directory/inventory.ts'
 import type { Lsn } from '../format/entries.ts'
-import { isUnusedSegment, WalReader } from '../wal/wal-reader.ts'
+import { contentOfSegment, WalReader } from '../wal/wal-reader.ts'
 import { type CatalogReplay, type CatalogStatus, readCatalogCopy, repairCatalog } from './catalog-repair.ts'
 import { RecoveryProgress } from './recovery-progress.ts'
 import type { WalStart } from '../wal/segments.ts'
@@ -60,6 +60,11 @@ export interface Recovered {
   readonly wasClean: boolean
   /** If not empty, synced data may be lost. The corrupt files stay in place until `Storage.quarantineDone`. */
   readonly corrupted: readonly Corruption[]
+  /**
+   * A segment that has changes although the manifest is from before it, or null. No crash leaves one, because the
+   * manifest names a segment before its first new batch. An archive that was unpacked over the directory does.
+   */
+  readonly segmentAfterManifest: string | null
   /** An id for this damage in this directory. It stays the same until a start changes the files. */
   readonly damageId: string
   /** Whether some of the damage is a read error, which may be transient. */
@@ -194,6 +199,7 @@ class Recovery {
       wasClean,
       corrupted: this.#corrupted,
       toQuarantine,
+      segmentAfterManifest: await this.#findSegmentAfterManifest(files, keys, manifest),
       damageId: damageIdOf(inventory, this.#corrupted),
       hasReadErrors,
       isEndLost: this.#isEndLost,
@@ -223,7 +229,20 @@ class Recovery {
     const isInUse = manifest ? manifest.number >= last.number : last.bytes > HEADER_BYTES
     if (isInUse) return null
     // Check the contents too: a manifest that was rolled back may fail to name a segment that is in use.
-    return (await isUnusedSegment(this.#disk, saltChecksum(keys), last.name, last.header)) ? last : null
+    return (await contentOfSegment(this.#disk, saltChecksum(keys), last.name, last.header)) === 'unused' ? last : null
+  }
+
+  async #findSegmentAfterManifest(
+    files: readonly StoredFile[],
+    keys: StorageKeys,
+    manifest: FileHeader | null,
+  ): Promise<string | null> {
+    if (manifest === null) return null
+    for (const { kind, name, number, header } of files) {
+      const isLater = kind === 'segment' && header !== null && !isForeign(header, keys) && number > manifest.number
+      if (isLater && (await contentOfSegment(this.#disk, saltChecksum(keys), name, header)) === 'used') return name
+    }
+    return null
   }
 
   async #readWal(

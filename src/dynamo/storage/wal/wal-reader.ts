@@ -17,16 +17,13 @@ import { type FileHeader, HEADER_BYTES, UNREADABLE } from '../format/file-header
 import { type DiskFrame, DiskFrameReader, type Gap } from '../format/frame-reader.ts'
 import type { CorruptionListener } from '../directory/inventory.ts'
 
-/**
- * Whether a segment is unused: it holds only its header and perhaps a repeated batch. False if part of it is
- * unreadable.
- */
-export async function isUnusedSegment(
+/** An `unused` segment holds only its header and perhaps a repeated batch. A `used` one has a new batch. */
+export async function contentOfSegment(
   disk: ReadableDisk,
   saltCrc: number,
   name: string,
   header: FileHeader | null,
-): Promise<boolean> {
+): Promise<'used' | 'unused' | 'unreadable'> {
   const file = await disk.open(name, 'existing')
   const reader = new DiskFrameReader(file, 'batch', saltCrc)
   let hasNewBatch = false
@@ -38,7 +35,8 @@ export async function isUnusedSegment(
   } finally {
     await file.close()
   }
-  return !hasNewBatch && reader.unreadable.length === 0
+  if (hasNewBatch) return 'used'
+  return reader.unreadable.length === 0 ? 'unused' : 'unreadable'
 }
 
 type FileRange = Gap & { readonly name: string }
