@@ -269,8 +269,7 @@ export const SettingsSchema = Type.Object({
     kind: 'list',
     default: [],
     maxItems: 1000,
-    description:
-      'start a sole member in spite of the damage with this id, which its refusal names; other ids are ignored',
+    description: 'start in spite of the damage with this id, which its refusal names; other ids are ignored',
     expected: 'a list of at most 1000 ids',
   }),
   feedEpoch: Type.Integer({
@@ -286,7 +285,7 @@ export const SettingsSchema = Type.Object({
     kind: 'list',
     default: [],
     maxItems: 1000,
-    description: 'start on a directory that was wrongly refused as an old copy, with the id that its refusal names',
+    description: 'start on directories that were refused as old copies, with an id that a refusal names',
     expected: 'a list of at most 1000 ids',
   }),
   removeAfter: Type.Union([Type.Integer({ minimum: 1000, maximum: 30 * 86_400_000 }), Type.Null()], {

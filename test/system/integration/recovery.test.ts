@@ -128,7 +128,9 @@ test('an old copy is moved aside, and the keys that only it has are restored fro
   const node = cluster.node(2)
   await write('in-no-backup')
   await rollBack(node, () => write('after-the-copy', ['triple']))
-  expect(await refusalOf(node)).toMatch(/Move it aside.*empty directory.*another --cluster.*backup FILE --r 1/)
+  expect(await refusalOf(node)).toMatch(
+    /empty none.*move it aside.*empty directory.*another --cluster.*backup FILE --r 1/,
+  )
   const aside = join(cluster.folder, 'aside')
   renameSync(node.plan.dir, aside)
   await node.restart()
@@ -144,7 +146,7 @@ test('an old copy is moved aside, and the keys that only it has are restored fro
 
 test('a true directory that is refused because its copy has run is pardoned, and keeps its keys', async () => {
   const node = cluster.node(2)
-  const idIn = (refusal: string): string => /--pardon (\w+)/.exec(refusal)?.[1] ?? ''
+  const idIn = (refusal: string): string => /--pardon (?!force)(\w+)/.exec(refusal)?.[1] ?? ''
   await rollBack(node, () => write('on-the-copy', ['triple']))
   const second = await refusalOf(node, '--pardon', idIn(await refusalOf(node)))
   await cluster.startNodes([node], '--pardon', `force:${idIn(second)}`)

@@ -11,7 +11,7 @@
 // - A run reports no LSN before its entry in the history is durable.
 // - Once this node has been told that it is an old copy, it serves nothing, also after a restart on the same directory
 //   under the same cluster name, until the operator pardons it. No pardon is automatic, because members that admit the
-//   directory may only have restarted and forgotten its later writes.
+//   directory may only have been absent during its later writes.
 
 import { ExcludedError, type QuorateError, reportIfBug } from '../../../errors.ts'
 import type { RunPosition } from '../../../support/protocol/history-messages.ts'
@@ -27,6 +27,8 @@ const RUNS = 'runs'
 const OLD_COPY_PREFIX = 'old-copy/'
 /** The prefix of a `--pardon` id that also bypasses the peers' check. */
 const FORCE_PREFIX = 'force:'
+/** Catalog entry: the forced pardons of the last start that used one, as JSON. */
+const FORCED_PARDONS = 'forced-pardons'
 /** How far a forced pardon raises the run number: further than any copy of the directory can be ahead. */
 const RUNS_SKIPPED = 1_000_000
 
@@ -94,7 +96,11 @@ function markIdOf(storage: HistoryStorage, clusterName: string, endedRuns: reado
 
 /**
  * Clears the old-copy mark if one of the pardons names it, and returns the history to present from now on; otherwise
- * null. Peers then check the directory again. A forced pardon skips beyond all runs that they know, so they admit it.
+ * null. Peers then check the directory again.
+ *
+ * A forced pardon skips beyond all runs that they know, so they admit it. It needs no mark, so that one id starts a
+ * whole set of directories, whichever of them have been refused so far. A directory uses each id once. If the id stays
+ * in a unit file and an earlier copy uses it again, that copy is still behind the directory that has skipped and run.
  */
 export function applyPardon(
   storage: HistoryStorage,
@@ -103,14 +109,16 @@ export function applyPardon(
   pardons: readonly string[],
 ): readonly RunPosition[] | null {
   const id = markIdOf(storage, clusterName, endedRuns)
-  if (id === null) return null
-  const isForced = pardons.includes(FORCE_PREFIX + id)
-  if (!isForced && !pardons.includes(id)) return null
+  const forced = pardons.filter((pardon) => pardon.startsWith(FORCE_PREFIX))
+  const used = JSON.parse(storage.catalogText(FORCED_PARDONS) ?? '[]') as readonly string[]
+  const isForced = forced.some((pardon) => !used.includes(pardon))
+  if (!isForced && (id === null || !pardons.includes(id))) return null
   const runs = isForced
     ? endedRuns.slice(-1).map((last) => ({ ...last, number: last.number + RUNS_SKIPPED }))
     : endedRuns
   storeRuns(storage, runs)
   storage.setCatalog(OLD_COPY_PREFIX + clusterName, null)
+  if (isForced) storage.setCatalog(FORCED_PARDONS, Buffer.from(JSON.stringify(forced)))
   return runs
 }
 
@@ -179,9 +187,10 @@ function storeRuns(storage: HistoryStorage, runs: readonly StoredRun[]): Lsn {
 function explain(name: string, markId: string): string {
   return (
     `this data directory is an older copy of that of ${name}: another member has seen later writes from it. ` +
-    `Move it aside and keep it, then start ${name} with an empty directory, and it will be rebuilt. ` +
+    'If the directories of several nodes were restored, empty none of them, because they may hold the only replicas. ' +
+    `Start every node once with --pardon ${FORCE_PREFIX}${markId} instead; keys that were deleted after the first copy was taken may then return. ` +
+    `If only this one was restored, move it aside and keep it, then start ${name} with an empty directory, and it will be rebuilt. ` +
     'Buckets with n=1 have no other replica: to save their keys, start a node on the old directory with another --cluster name and other ports, run "quorate backup FILE --r 1 --bucket NAME" there, and restore that file. ' +
-    'To restore the whole cluster instead, stop all nodes, and restore this directory again together with all the others. ' +
     `If this is the true directory, stop any nodes that run on copies of the cluster's volumes, and start once with --pardon ${markId}`
   )
 }

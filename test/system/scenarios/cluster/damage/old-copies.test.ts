@@ -22,7 +22,7 @@ async function expectRefused(scenario: Scenario, host: Host, clockStepMs = 0): P
   scenario.cluster.start(host)
   host.process?.clock.jump(clockStepMs)
   await scenario.until(() => host.serving || host.fatal !== null)
-  expect(host.fatal).toMatch(/older copy.*empty directory.*together with all the others/)
+  expect(host.fatal).toMatch(/older copy.*empty none of them.*empty directory/)
 }
 
 test('a refused directory refuses itself from then on, also with no peer running', async () => {
@@ -128,7 +128,7 @@ test('after a refusal, all nodes can be restored together', async () => {
   expect(await scenario.shows(r2, { r: 'all' })).toEqual(['old'])
 })
 
-const markOf = (host: Host): string => /--pardon (\w+)/.exec(host.fatal ?? '')![1]!
+const markOf = (host: Host): string => /--pardon (\w+)$/.exec(host.fatal ?? '')![1]!
 
 test('a pardon lifts the mark once the witnesses are gone, and is needed only once', async () => {
   const { scenario, copies, copy } = await begin()
