@@ -18,6 +18,7 @@ export const NAMED_TESTS: Readonly<Record<string, string>> = {
   'removal-ignores-rebuild': `${SCENARIOS}/members/removal-guard.test.ts`,
   'waiting-removal-is-unguarded': `${SCENARIOS}/members/late-removals.test.ts`,
   'late-removal-skips-its-member': `${SCENARIOS}/members/late-removals.test.ts`,
+  'purge-precedes-its-watermarks': `${SCENARIOS}/damage/restored-volumes.test.ts`,
   'expiry-not-recorded': `${SCENARIOS}/time/clock-steps.test.ts`,
   'writes-follow-a-deletion': `${SCENARIOS}/buckets/bucket-deletion.test.ts`,
   'deleted-records-stay': `${SCENARIOS}/buckets/bucket-deletion.test.ts`,

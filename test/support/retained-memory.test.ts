@@ -143,12 +143,13 @@ test('decoded cursors stay within their budget', async () => {
 test('the reported clocks of former members are dropped', async () => {
   const reported = new ReportedClocks()
   const clock = DotSet.of({ actor: ACTOR, counter: 1 })
-  const bytes = await retainedBy(200, (index) => {
+  const bytes = await retainedBy(200, async (index) => {
     const peer = `guest-${index}`
     const storageOf = (member: string) => (member === peer ? 'storage' : undefined)
     const view = { self: 'x', membersDigest: peer, storageOf, ring: { primaries: () => ['x', peer] } }
     for (let partition = 0; partition < 256; partition++)
       reported.reportPulled(partition, peer, 'storage', clock.clone(), 0)
+    await reported.witness(async () => true)
     expect(reported.stable(0, view as unknown as ClusterView, clock)?.equals(clock)).toBe(true)
   })
   expect(bytes).toBeLessThan(2e6)

@@ -44,6 +44,8 @@ export class Heartbeats {
   #dueAt = 0
   /** When `silence` last sent a probe. */
   #silenceProbedAt = -Infinity
+  /** The call of `askSynced` that waits for its answer. */
+  #asked: { readonly at: number; readonly resolve: (synced: number) => void } | null = null
 
   constructor(environment: LinkEnvironment, events: HeartbeatEvents) {
     this.#environment = environment
@@ -70,6 +72,7 @@ export class Heartbeats {
     this.#timer?.cancel()
     this.silence.stop()
     this.#adaptiveTimeout = null
+    this.#asked?.resolve(0)
   }
 
   /** Records that data has arrived. Any data shows that the peer is alive. */
@@ -89,6 +92,19 @@ export class Heartbeats {
     this.#probedAt ??= now
     this.beat(null)
     this.watch()
+  }
+
+  /** Resolves with the LSN in the answer to a new probe, or with 0 if the link closes or another call comes first. */
+  askSynced(): Promise<number> {
+    if (this.#adaptiveTimeout === null) return Promise.resolve(0)
+    const { promise, resolve } = Promise.withResolvers<number>()
+    const now = this.#environment.clock.monotonic()
+    this.#asked?.resolve(0)
+    this.#asked = { at: now, resolve }
+    this.#probedAt ??= now
+    this.beat(null, now)
+    this.watch()
+    return promise
   }
 
   /** Call after sending a request: if nothing is received for a heartbeat interval, the peer is probed. */
@@ -138,6 +154,13 @@ export class Heartbeats {
     if (this.#adaptiveTimeout === null) return
     slowMembers.noteSlowness(this.#peer, frame.slowness ?? 0)
     if (frame.echo === null) return this.beat(frame.sentAt)
+    const asked = this.#asked
+    if (asked !== null && frame.echo >= asked.at) {
+      this.#asked = null
+      asked.resolve(frame.synced)
+      // These probes come in bursts, so their samples would crowd out the regular ones.
+      if (frame.echo === asked.at) return
+    }
     const rttMs = clock.monotonic() - frame.echo
     // An echo of something never sent would be a negative or absurd round trip.
     const isPlausible = rttMs >= 0 && rttMs <= settings.failureTimeoutMs * 4

@@ -4,6 +4,7 @@
 //
 // Invariant: nothing is removed until every primary has reported a clock that covers it, from its current storage and
 // while not bootstrapping. Until then an expired version keeps only its metadata (core/causality/expiry-marker.ts).
+// Invariant: the log has the watermarks that witness those reports before it has the purge (`reported-clocks.ts`).
 //
 // In `lww` buckets a touch may sit on a single replica, and would revive its value on one that had purged the expired
 // version or the tombstone. So in those buckets a node purges only what it has also pulled from all other primaries,
@@ -40,6 +41,10 @@ export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly hintHorizon?: HintHorizon
   /** Begins the exchange for one pass. Without one, the pass has only the clocks that anti-entropy has reported. */
   readonly newClockExchange?: () => ClockExchange | null
+  /** Asks a member how far its log is durable, and resolves with whether this node now has that as its watermark. */
+  readonly seePosition: (member: string) => Promise<boolean>
+  /** Logs the members' watermarks. */
+  readonly storeWatermarks: () => void
   /** Whether other nodes confirm this node's wall clock. If not, a version that seems expired may still be live. */
   readonly isClockConfirmed: () => boolean
   /** Wall time that does not follow a forward step at once. */
@@ -126,17 +131,16 @@ export class TombstoneGc {
     slicer: TimeSlicer,
     signal: AbortSignal,
   ): Promise<void> {
-    const { storage, clusterView, isClockConfirmed } = this.#deps
+    const { storage, clusterView, isClockConfirmed, reported, seePosition } = this.#deps
     const copiedIn = clusterView()
     if (!copiedIn || !isClockConfirmed()) return
     const due = partitions.filter((partition) => this.#isDue(partition, copiedIn))
     if (due.length === 0) return
     const { membersDigest } = copiedIn
-    if (exchange !== null) {
-      await exchange.fetch(due, copiedIn)
-      await slicer.resume(signal)
-      if (clusterView()?.membersDigest !== membersDigest) return
-    }
+    await exchange?.fetch(due, copiedIn)
+    await reported.witness(seePosition)
+    await slicer.resume(signal)
+    if (clusterView()?.membersDigest !== membersDigest) return
     const clocks = new Map(due.map((partition) => [partition, storage.clockOf(partition).clone()]))
     if (!storage.isSynced(storage.lastLsn)) {
       await storage.synced(storage.lastLsn)
@@ -213,6 +217,11 @@ export class TombstoneGc {
     invariant(pulled.stable.isSubsetOf(stable), 'waiting for pulls can only postpone a purge')
     const mayMark = this.#deps.mayMark()
     const isLost = this.#deps.losses.isLost(partition)
+    let areWatermarksStored = false
+    const beforePurge = (): void => {
+      if (!areWatermarksStored) this.#deps.storeWatermarks()
+      areWatermarksStored = true
+    }
     const stableSets = [stable, pulled.stable].map((set) => encodeDotSet(set).toString('latin1'))
     return {
       due,
@@ -224,6 +233,7 @@ export class TombstoneGc {
         forgetTokensBeforeMs: nowMs - IDEMPOTENCY_WINDOW_MS,
         expiredBeforeMs: Infinity,
         mayMark,
+        beforePurge,
       },
       afterPull: { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - skewMs },
       clusterView,

@@ -64,7 +64,10 @@ export class Maintenance {
     // A rewrite that frees little would take more of the disk's last space than it gives back.
     if (next && this.#storage.space.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
       return { purged: 0, isWaiting: true, againAtMs: -Infinity }
-    if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
+    if (pruned.purged > 0) {
+      criteria.beforePurge?.()
+      this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
+    }
     this.#indexes.dueLeaves(partition).purgedAt = this.#clock.monotonic()
     // Nothing waits for a purge, so its WAL entry goes with the next write.
     const isDeferred = true

@@ -31,6 +31,8 @@ export interface PruneCriteria {
   readonly mode: ConflictMode
   /** Whether a version that expired before `purgeBeforeMs` and cannot be purged may become an expiry marker. */
   readonly mayMark: boolean
+  /** Called before a purge is logged. */
+  readonly beforePurge?: () => void
 }
 
 export interface Pruned {

@@ -29,6 +29,7 @@ import { checkDrop, checkPlacements } from '../checkers/replication/placements.t
 import { checkPrimaryOrder } from '../checkers/replication/primary-order.ts'
 import { checkReadReceipt, checkWriteReceipt } from '../checkers/replication/receipts.ts'
 import { checkRemoval } from '../checkers/disks/file-removals.ts'
+import { watchTrueDirectories } from '../checkers/disks/true-directories.ts'
 import { checkSiblings } from '../checkers/causality/siblings.ts'
 import { checkTouches, watchTouches } from '../checkers/causality/touch.ts'
 import { ValueCopies } from '../checkers/disks/value-copies.ts'
@@ -68,6 +69,7 @@ export class Observation {
     this.#purgeChecker = new PurgeChecker(world)
     this.dots = new DotsUnique(world.violations)
     this.valueCopies = new ValueCopies(world)
+    watchTrueDirectories(world)
     world.cluster.onEnd.push((host) => {
       this.#valueFiles.delete(host)
       // After a power cut, peers take the link for working until it times out.

@@ -62,6 +62,8 @@ const VALUE_FILE_IO = /^(read|sync) .*values-\d+$/
 type NameChange = (names: Map<string, SimulatedFile>) => void
 
 export class SimulatedDisk {
+  /** Whether the files descend from a backup that `rollBack` has restored. */
+  isRolledBack = false
   readonly counters: DiskCounters = {
     powerCuts: 0,
     tornFiles: 0,
@@ -160,6 +162,7 @@ export class SimulatedDisk {
 
   wipe(): void {
     this.counters.wipes++
+    this.isRolledBack = false
     this.#names = new Map()
     this.#durableNames = new Map()
     this.#changes = []
@@ -182,6 +185,7 @@ export class SimulatedDisk {
   /** Restores a backup that may lack synced data. This counts towards `dataLosses`. */
   rollBack(image: DiskImage): void {
     this.counters.rollbacks++
+    this.isRolledBack = true
     this.restore(image)
   }
 

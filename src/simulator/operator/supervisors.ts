@@ -11,7 +11,7 @@ const START_MS_MAX = 10_000
 const SETTLE_MS_MAX = 30_000
 const CLOCK_STEPS_MS: readonly number[] = [0, 0, -86_400_000, 86_400_000]
 
-/** Puts a node on an old copy of its directory, and checks that it never serves there (G4). */
+/** Puts a node on an old copy of its directory, perhaps in a power cut, and checks that it never serves there (G4). */
 export async function superviseOldCopy(desk: OperatorDesk): Promise<void> {
   const { random, world, stage } = desk
   const { cluster, violations } = world
@@ -19,10 +19,15 @@ export async function superviseOldCopy(desk: OperatorDesk): Promise<void> {
   const image = host.disk.syncedImage()
   const restore = (): void => host.disk.rollBack(image)
   await desk.write(desk.newBucketName())
-  await desk.wait(DETECTION_MS)
+  await desk.wait(2 * DETECTION_MS)
   stage.faults.losses.note(host.name)
   cluster.crash(host, 'reset', true)
   restore()
+  if (random.chance(0.5)) {
+    for (const peer of peers) cluster.crash(peer, 'reset', true)
+    for (const peer of peers) cluster.start(peer)
+    await desk.until(() => peers.every((peer) => peer.serving), START_MS_MAX)
+  }
   // This peer is down during the first refusal, so only the others can tell it.
   let stopped = random.chance(0.5) ? peers.slice(0, 1) : []
   for (let start = 1, starts = random.integer(2, RESTARTS_MAX); start <= starts; start++) {

@@ -18,7 +18,8 @@ const older = (run: string, recovered: number): DiskClaim => ({
 function member(): () => DiskWatermarks {
   const catalog = new Map<string, string>()
   const storage = {
-    catalogNames: () => [...catalog.keys()],
+    lastLsn: 0,
+    catalogNames: (prefix: string) => [...catalog.keys()].filter((name) => name.startsWith(prefix)),
     catalogText: (name: string) => catalog.get(name),
     setCatalog: (name: string, bytes: Uint8Array | null) => catalog.set(name, Buffer.from(bytes ?? []).toString()).size,
     synced: () => Promise.resolve(),

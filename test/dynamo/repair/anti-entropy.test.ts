@@ -117,10 +117,12 @@ test('a bootstrapping replica that omits a partition does not make its dots stab
   await x!.antiEntropy.round('z')
   await x!.antiEntropy.round('y')
   const own = await x!.replica.sync.durableClock(key.partition)
+  await x!.reported.witness(async () => true)
   expect(x!.reported.stable(key.partition, x!.clusterView, own)).toBeNull()
   await y!.antiEntropy.round('x')
   await y!.antiEntropy.round('z')
   await x!.antiEntropy.round('y')
+  await x!.reported.witness(async () => true)
   expect(x!.reported.stable(key.partition, x!.clusterView, own)?.isEmpty).toBe(false)
 })
 

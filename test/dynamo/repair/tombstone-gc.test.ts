@@ -32,6 +32,9 @@ class PurgingPrimary {
   // Later than the versions' timestamps by more than the two clock bounds for which a tombstone is kept.
   nowMs = NOW_MS + 1001
   isClockOff = false
+  /** The peers that do not say how far their log is durable. */
+  readonly silent = new Set<string>()
+  readonly recordsAtStores: number[] = []
   #counter = 0
 
   constructor(primary: MemoryPrimary) {
@@ -54,6 +57,8 @@ class PurgingPrimary {
       clock,
       clockBoundMs: 500,
       mayMark: () => true,
+      seePosition: (member) => Promise.resolve(!this.silent.has(member)),
+      storeWatermarks: () => this.recordsAtStores.push(this.records().length),
       steadyNow: () => clock.now(),
       isClockConfirmed: () => !this.isClockOff,
     })
@@ -110,6 +115,24 @@ class PurgingPrimary {
 }
 
 describe('tombstone GC', () => {
+  it('purges only after it has seen and stored the positions of the peers that have reported', async () => {
+    const primary = await PurgingPrimary.open()
+    await primary.put(1, null)
+    primary.silent.add('z')
+    for (const peer of PEERS) primary.report(peer)
+    await primary.pass()
+    expect(primary.recordsAtStores).toEqual([])
+
+    primary.silent.clear()
+    primary.reported.dropUnwitnessed('z')
+    await primary.pass()
+    expect(primary.records()).toHaveLength(1)
+
+    primary.report('z')
+    await primary.pass()
+    expect([primary.recordsAtStores, primary.records()]).toEqual([[1], []])
+  })
+
   it("purges a tombstone below a feed's floor as soon as the peers have retired the same actors", async () => {
     const primary = await PurgingPrimary.open()
     const { replica, clusterView } = primary.primary
@@ -159,6 +182,7 @@ describe('tombstone GC', () => {
     const synced = x.duringSyncs(async () => {
       await x.put(2, null)
       for (const peer of PEERS) x.report(peer)
+      await x.reported.witness(async () => true)
     })
     await x.pass()
     expect(x.records()).toEqual([expect.stringMatching(/^k2 /)])

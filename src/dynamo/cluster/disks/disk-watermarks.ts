@@ -5,9 +5,8 @@
 // last run of it that this node has seen, with the highest durable LSN that the run reported. A directory descends from
 // the watermark only if its history (`disk-history.ts`) has that run, ending no earlier. That needs no clock.
 //
-// Watermarks are kept in memory, so that a cluster whose nodes are all restored from disk images can start. But a
-// watermark that has refused a directory becomes a *verdict*. It is stored and told to all members, because a
-// supervisor may restore the same copy again, at a time when the member that first refused it has restarted or is down.
+// Watermarks outlast a restart (`stored-watermarks.ts`). One that has refused a directory becomes a *verdict*, which is
+// told to all members, because a supervisor may restore the same copy again while the member that refused it is down.
 //
 // A node below feature level 4 has no history, and can be judged only by the length of its log.
 
@@ -15,8 +14,9 @@ import { reportIfBug } from '../../../errors.ts'
 import { incarnationOf } from '../../link/handshake.ts'
 import type { DiskVerdict, RunPosition } from '../../../support/protocol/history-messages.ts'
 import type { HelloFrame } from '../../../support/protocol/messages.ts'
-import { type Storage, tryToStore } from '../../storage/storage.ts'
+import { type Lsn, type Storage, tryToStore } from '../../storage/storage.ts'
 import { UNNUMBERED } from './disk-history.ts'
+import { type Catalog, type DiskWatermark, StoredWatermarks } from './stored-watermarks.ts'
 
 /** Catalog key prefix, followed by the member's name; the value is the verdict as JSON. */
 const CATALOG_PREFIX = 'disk-verdict/'
@@ -33,12 +33,8 @@ export interface DiskClaim {
   readonly endedRuns: readonly RunPosition[] | undefined
 }
 
-interface DiskWatermark extends RunPosition {
-  readonly storage: string
-}
-
 export interface DiskWatermarksDeps {
-  readonly storage: Pick<Storage, 'catalogNames' | 'catalogText' | 'setCatalog' | 'synced'>
+  readonly storage: Catalog & Pick<Storage, 'synced'>
   /** The member's current storage identity; undefined if it is not a member, or the members are not known yet. */
   readonly storageOf: (member: string) => string | undefined
   /** A verdict is new or has changed. */
@@ -47,11 +43,14 @@ export interface DiskWatermarksDeps {
 
 export class DiskWatermarks {
   readonly #deps: DiskWatermarksDeps
-  readonly #watermarks = new Map<string, DiskWatermark>()
+  readonly #stored: StoredWatermarks
+  readonly #watermarks: Map<string, DiskWatermark>
   readonly #verdicts = new Map<string, DiskVerdict>()
 
   constructor(deps: DiskWatermarksDeps) {
     this.#deps = deps
+    this.#stored = new StoredWatermarks(deps.storage)
+    this.#watermarks = new Map(this.#stored.all)
     for (const key of deps.storage.catalogNames(CATALOG_PREFIX)) {
       const verdict = JSON.parse(deps.storage.catalogText(key) ?? '') as DiskVerdict
       this.#verdicts.set(verdict.member, verdict)
@@ -115,6 +114,25 @@ export class DiskWatermarks {
     if (known?.storage !== storage || isLater) this.#watermarks.set(name, { storage, number, run, lsn })
     const verdict = this.#verdicts.get(name)
     if (verdict?.storage === storage) this.#trustLength(verdict, true)
+  }
+
+  /** Call at regular intervals, once the members are known. */
+  storeAged(): void {
+    this.#stored.storeAged(this.#ofMembers)
+  }
+
+  /** Call before a change that relies on what the members have stored. */
+  storeNow(): void {
+    this.#stored.storeNow(this.#ofMembers)
+  }
+
+  /** The LSN that heartbeats report for this node's own durable LSN. */
+  reported(lsn: Lsn): Lsn {
+    return this.#stored.withoutOwnEntries(lsn)
+  }
+
+  get #ofMembers(): ReadonlyMap<string, DiskWatermark> {
+    return new Map([...this.#watermarks].filter(([member, { storage }]) => this.#deps.storageOf(member) === storage))
   }
 }
 

@@ -411,28 +411,6 @@ test('a node does not serve from a stale backup, and is rebuilt on an empty disk
   expect(await scenario.shows(r1, { r: 3 })).toEqual(['new'])
 })
 
-// A later backup records more progress for the other members than their own earlier backups contain.
-test('the whole cluster can be restored from backups that were taken one after another', async () => {
-  const scenario = await Scenario.begin({ nodes: 4 })
-  const { r0, r1, cluster } = scenario
-  await scenario.write(r0, 'old', { w: 3 })
-  const copies = new Map<Host, ReturnType<Host['disk']['syncedImage']>>()
-  for (const host of cluster.hosts) {
-    await cluster.time.runToCompletion(host.node!.lifecycle.stop())
-    await scenario.kill(host)
-    copies.set(host, host.disk.syncedImage())
-    await scenario.restart(host)
-    for (let i = 0; i < 5; i++) await scenario.write(host, `${i}`, {}, `key ${i}`)
-  }
-  for (const host of cluster.hosts) cluster.crash(host, 'reset', true)
-  for (const [host, copy] of copies) host.disk.restore(copy)
-  for (const host of cluster.hosts) cluster.start(host)
-  await scenario.until(() => cluster.hosts.every(({ serving }) => serving))
-  await cluster.time.runFor(10_000)
-  expect(cluster.hosts.map(({ fatal }) => fatal)).toEqual([null, null, null, null])
-  expect(await scenario.shows(r1)).toEqual(['old'])
-})
-
 test.for([1, 2, 6])('when %i of six members restart with a host zone, none gets every partition', async (count) => {
   const scenario = await Scenario.begin({ nodes: 6, partitions: 64 })
   const { cluster } = scenario
