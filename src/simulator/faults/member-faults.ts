@@ -174,7 +174,7 @@ export class MemberFaultKinds {
     if (world.plan.memory || !host.serving || random.chance(0.6))
       return this.#whileMoving(() => this.#propose(change, 'reweigh'))
     this.#context.note('reweigh', `${JSON.stringify(change)} by a restart`)
-    host.attributes = { ...host.attributes, weight: change.weight, zone: change.zone === '' ? null : change.zone }
+    host.attributes = { ...host.attributes, weight: change.weight, zone: change.zone }
     await this.#whileMoving(async () => {
       this.#context.end(host, 'reset', false)
       world.cluster.start(host)

@@ -20,6 +20,8 @@ export interface Configuration {
   readonly provenance: Readonly<Record<SettingName, Provenance>>
   /** The settings that are valid but can hardly be meant. */
   readonly doubts: readonly Doubt[]
+  /** The settings of placement that no source gives. Their defaults leave a member's own as it is. */
+  readonly omitted: readonly ('weight' | 'zone')[]
 }
 
 export type ConfigOutcome =
@@ -61,7 +63,10 @@ export function resolveConfig(input: ConfigInput): ConfigOutcome {
   // The ring keeps replicas apart by zone. This applies to one process too, so that lowering the number keeps the zone.
   if (values.get('zone') === null && provenance.get('processes')?.source !== 'default') {
     values.set('zone', values.get('name'))
-    provenance.set('zone', { source: 'default', from: 'default (the name, since processes is set)' })
+    provenance.set('zone', {
+      source: 'default',
+      from: 'default (the name, since processes is set; a member keeps its own)',
+    })
   }
 
   const settings: unknown = Object.fromEntries(values)
@@ -75,9 +80,10 @@ export function resolveConfig(input: ConfigInput): ConfigOutcome {
   const sources = Object.fromEntries(provenance) as Record<SettingName, Provenance> // one for each setting, see above
   const { env, workingDirectory = '/' } = input
   const doubts = DOUBT_RULES.flatMap((rule) => rule({ settings: complete, candidates, winners, env, workingDirectory }))
+  const omitted = (['weight', 'zone'] as const).filter((name) => sources[name].source === 'default')
   return {
     type: 'ok',
-    configuration: Object.freeze({ settings: freeze(complete), provenance: Object.freeze(sources), doubts }),
+    configuration: Object.freeze({ settings: freeze(complete), provenance: Object.freeze(sources), doubts, omitted }),
   }
 }
 
@@ -111,6 +117,8 @@ function defaultOf(
 ): { readonly value: unknown; readonly from: string } {
   if (setting.name === 'peerEncryption') return { value: defaultPeerEncryption(values), from: DEFAULT.from }
   if (setting.name === 'name') return { value: defaultName(input.hostname), from: DEFAULT.from }
+  if (setting.name === 'weight' || setting.name === 'zone')
+    return { value: setting.default, from: `${DEFAULT.from} (a member keeps its own)` }
   if (setting.name !== 'memoryBytesMax') return { value: structuredClone(setting.default), from: DEFAULT.from }
   const { bytes, reason } = defaultMemoryBudget(input.memoryLimit)
   return { value: bytes, from: reason === null ? DEFAULT.from : `${DEFAULT.from} (${reason})` }

@@ -184,6 +184,18 @@ if (IS_RELEASE)
     await expectKeys(url)
   })
 
+test('without its zone and weight, a node keeps them, and a further process gets that zone', WITHIN, async () => {
+  const flags = { ...SMALL, data: scratchDirectory() }
+  const given = new StartedNode({ ...flags, processes: 1, zone: 'a', weight: 3 })
+  await given.ready()
+  await given.terminate()
+  const url = await new StartedNode({ ...flags, processes: 2 }).ready()
+  expect((await settled(url, ['n', 'n.p2'])).members).toMatchObject([
+    { zone: 'a', weight: 3 },
+    { zone: 'a', weight: 0.5 },
+  ])
+})
+
 test('a node whose members have all left exits', WITHIN, async () => {
   const staying = await new StartedNode({ ...SMALL, name: 'a', memory: true }).ready()
   const { peerAddress } = (await clusterOf(staying)).members[0]!

@@ -467,6 +467,9 @@ test.each(releases().filter(({ featureLevel }) => featureLevel >= 9))(
     await using cluster = await unpack(fixture, `${base}.tar.gz`, HOUR_MS)
     // With a member down, the others could not repeat a switch of the order that they had failed to read.
     await cluster.startNodes(cluster.nodes.slice(0, -1))
-    for (const node of cluster.serving) expect(await cluster.json(node, '/v1/ring')).toMatchObject(fixture.ring)
+    for (const node of cluster.serving) {
+      expect(await cluster.json(node, '/v1/ring')).toMatchObject(fixture.ring)
+      expect(await cluster.json(node, '/v1/cluster')).toMatchObject({ members: fixture.members, change: null })
+    }
   },
 )

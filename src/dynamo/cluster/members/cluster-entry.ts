@@ -59,6 +59,8 @@ export interface ClusterEntryDeps extends Pick<PeerPresence, 'linkedStorageOf'> 
 export interface ClusterEntryHooks {
   /** Tracks refusals from members that still reach another node under this node's name. */
   readonly nameTaken: PersistentRefusal
+  /** This node's identity with the weight and zone that it asks for. */
+  readonly identityToJoin: (cluster: MemberTable) => Identity
   /** The formation view has changed and must be sent to the peers. */
   readonly onView: () => void
   /** This node is now in the table. `before` is the member that it replaces, if any. */
@@ -164,7 +166,8 @@ export class ClusterEntry {
     if (state.cluster?.member(self.name)) return { type: 'formed', table: state.cluster }
     if (this.#publishedView) return { type: 'formation', view: this.#publishedView }
     const hasAsked = state.step === 'asking' || (state.step === 'replacing' && state.hasAsked)
-    return { type: 'formation', view: { ...params, expect: 1, candidates: hasAsked ? [self] : [] } }
+    const candidates = hasAsked ? [this.#hooks.identityToJoin(state.cluster)] : []
+    return { type: 'formation', view: { ...params, expect: 1, candidates } }
   }
 
   /** What this node is waiting for, as text for operators; null if nothing. */

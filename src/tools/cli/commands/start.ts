@@ -58,7 +58,7 @@ export function register(command: Command, io: CommandIo): void {
     .action(async ({ withParent = false, member }: StartFlags) => {
       const orders = member === undefined ? null : await receiveOrders()
       if (member !== undefined && orders === null) throw new UsageError('--member needs a supervisor; use --processes')
-      const { settings, doubts } = orders ?? (await startConfiguration(command, io))
+      const { settings, doubts, omitted } = orders ?? (await startConfiguration(command, io))
       // A closed pipe or a full disk behind stdout or stderr must not end the node.
       const outputs = standardOutputs()
       let node: ComposedNode | undefined
@@ -67,7 +67,7 @@ export function register(command: Command, io: CommandIo): void {
         if (count > 1) {
           const { supervise } = await import('../processes/supervisor.ts')
           using stop = stopRequests(io, withParent)
-          return await explained(supervise({ settings, doubts }, count, io.env, outputs, stop.promise))
+          return await explained(supervise({ settings, doubts, omitted }, count, io.env, outputs, stop.promise))
         }
         const { composeNode } = await import('../startup/compose-node.ts')
         // Flushing blocks, so it runs before anything listens. Node would flush only at exit, too late for nodes that
@@ -75,7 +75,7 @@ export function register(command: Command, io: CommandIo): void {
         flushCompileCache()
         const own = orders?.settings ?? { ...settings, processes: 1 }
         node = await explained(
-          composeNode({ settings: own, doubts }, packageVersion(), outputs.stderr, orders?.shared ?? null),
+          composeNode({ settings: own, doubts, omitted }, packageVersion(), outputs.stderr, orders?.shared ?? null),
         )
         // Changing a V8 flag invalidates the precompiled code of Node's own modules, so the flags change only after
         // those modules have loaded.

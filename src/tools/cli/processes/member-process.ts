@@ -7,6 +7,7 @@ import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { escapeText } from '../../command/text.ts'
 import type { Doubt } from '../../../support/config/doubts/doubt.ts'
+import type { Configuration } from '../../../support/config/resolve.ts'
 import type { Settings } from '../../../support/config/settings.ts'
 import type { RingSummary } from '../../../server/node/status/ring-summary.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
@@ -27,6 +28,7 @@ export interface MemberOrders {
   readonly settings: Settings
   /** Warnings about the settings. Only the first member gets them, so that they are logged once for the node. */
   readonly doubts: readonly Doubt[]
+  readonly omitted: Configuration['omitted']
   readonly shared: SharedPorts
 }
 

@@ -33,7 +33,7 @@ const KEEP_OTHERS = 'If you move this directory aside, move only its files: p2, 
 
 /** Resolves once all members have stopped or left the cluster. Rejects with `config` if one cannot start. */
 export async function supervise(
-  { settings: node, doubts }: Pick<Configuration, 'settings' | 'doubts'>,
+  { settings: node, doubts, omitted }: Omit<Configuration, 'provenance'>,
   count: number,
   env: CommandIo['env'],
   { stdout, stderr }: StandardOutputs,
@@ -53,7 +53,16 @@ export async function supervise(
     // The supervisor cannot tell when the disk hangs, and has to pass on signals even then.
     if (node.data !== null) stderr.avoidHungDisk(node.data, () => true)
   }
-  const supervisor = new Supervisor({ plan, doubts, env, logger, log: destination, drainMs: node.drainMs, onReady })
+  const supervisor = new Supervisor({
+    plan,
+    doubts,
+    omitted,
+    env,
+    logger,
+    log: destination,
+    drainMs: node.drainMs,
+    onReady,
+  })
   void stopAsked.then((why) => supervisor.stop(why))
   await supervisor.run()
 }
@@ -78,6 +87,7 @@ async function requireFreePorts({ host, peerHost }: Settings, { sharedPort, memb
 interface SupervisorDeps {
   readonly plan: HostPlan
   readonly doubts: Configuration['doubts']
+  readonly omitted: Configuration['omitted']
   readonly env: CommandIo['env']
   readonly logger: Logger
   readonly log: Pick<LineWriter, 'write'>
@@ -140,7 +150,7 @@ class Supervisor {
   }
 
   async #runOnce(member: MemberPlan, isFirst: boolean): Promise<MemberExit & { hasLeft: boolean }> {
-    const { plan, doubts, env, logger, log, onReady } = this.#deps
+    const { plan, doubts, omitted, env, logger, log, onReady } = this.#deps
     // If other members serve or have data, the cluster exists. A first member that has lost its data must not form another.
     const siblings = plan.members
       .filter((other) => other !== member && (this.#serving.has(other) || hasData(other.settings.data)))
@@ -163,7 +173,7 @@ class Supervisor {
     }
     // Lines that are not log entries, such as the report of a crash, do not name their member.
     const line = (text: string): void => log.write(text.startsWith('{') ? `${text}\n` : `${settings.name}: ${text}\n`)
-    const child = spawnMember({ settings, shared, doubts: isFirst ? doubts : [] }, env, { report, line })
+    const child = spawnMember({ settings, shared, omitted, doubts: isFirst ? doubts : [] }, env, { report, line })
     logger.info({ member: settings.name, pid: child.pid }, 'started a member')
     this.#running.add(child)
     const exit = await child.exited
