@@ -220,6 +220,15 @@ const request: Arbitrary<Request> = fc.oneof(
     membersDigest: label,
     settingsVersion: uint,
   }),
+  fc.record({
+    type: fc.constant('clocks' as const),
+    bucket,
+    series: label,
+    since: uint,
+    membersDigest: label,
+    settingsVersion: uint,
+    wantsRuns: fc.constant(true),
+  }),
   fc.record({ type: fc.constant('nudge' as const), subjects: fc.array(fc.record({ bucket, key: label })) }),
   fc.record({
     type: fc.constant('changes' as const),
@@ -501,6 +510,13 @@ const reply: Arbitrary<Reply> = fc.oneof(
     series: label,
     sequence: uint,
     changed: fc.array(fc.record({ partition: uint, clock: orNull(binary) })),
+  }),
+  fc.record({
+    type: fc.constant('clocks' as const),
+    series: label,
+    sequence: uint,
+    changed: fc.constant([]),
+    runs: fc.array(fc.record({ number: uint, run: fc.constant('0123456789abcdef'), lsn: uint })),
   }),
   fc.record({
     type: fc.constant('changes' as const),

@@ -26,6 +26,8 @@ export const NAMED_TESTS: Readonly<Record<string, string>> = {
   'transaction-read-key-not-held': `${SCENARIOS}/transactions/transaction-reads.test.ts`,
   'transaction-expiry-not-written': `${SCENARIOS}/transactions/transaction-reads.test.ts`,
   'sync-omits-lost-value': `${SCENARIOS}/damage/damaged-values.test.ts`,
+  'rollback-within-a-run-unnoticed': `${SCENARIOS}/listings/feed-rollbacks.test.ts`,
+  'watermark-not-durable': `${SCENARIOS}/listings/feed-rollbacks.test.ts`,
   'increment-goes-to-second-primary': `${SCENARIOS}/keys/held-up-writes.test.ts`,
 }
 

@@ -19,7 +19,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     name: 'cursor-below-floor-accepted',
     guarantee: 'G23',
-    edits: [edit('extensions/watch/feed-page.ts', 'this.isExpired ||= reply.isExpired', '')],
+    edits: [edit('extensions/watch/feed-page.ts', 'this.#isBelowFloor ||= reply.isExpired', '')],
   },
   {
     name: 'sync-omits-floors',
@@ -57,6 +57,16 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     name: 'clock-report-keeps-live-clock',
     guarantee: 'G23',
     edits: [edit('dynamo/replica/clock-reports.ts', 'clock && clock.clone()', 'clock')],
+  },
+  {
+    name: 'rollback-within-a-run-unnoticed',
+    guarantee: 'G23',
+    edits: [edit('extensions/watch/rollbacks.ts', ' && lsn >= mark.lsn', '')],
+  },
+  {
+    name: 'watermark-not-durable',
+    guarantee: 'G23',
+    edits: [edit('dynamo/replica/reported-runs.ts', 'lsn: syncedLsn }', 'lsn: this.#storage.lastLsn }')],
   },
   {
     name: 'index-lacks-earlier-keys',

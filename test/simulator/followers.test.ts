@@ -60,12 +60,14 @@ describe('followers', { timeout: 60_000 }, () => {
     expect(violations).toContainEqual(expect.stringMatching(/^G23 watcher .* at rest/))
   })
 
-  test('object to a cursor that expires early', async () => {
+  test('object to a cursor that expires early, and to a rollback that did not happen', async () => {
     const violations = await violationsWith((node) => {
       const changes = node.changes.bind(node)
+      const expired = { type: 'cursor-expired', cause: 'rollback' } as const
       let count = 0
-      node.changes = (options) => (++count % 4 === 0 ? Promise.resolve({ type: 'cursor-expired' }) : changes(options))
+      node.changes = (options) => (++count % 4 === 0 ? Promise.resolve(expired) : changes(options))
     })
+    expect(violations).toContainEqual(expect.stringMatching(/^G23 .* false cause rollback/))
     expect(violations).toContainEqual(expect.stringMatching(/^G23 .* after it had caught up/))
   })
 })

@@ -14,6 +14,7 @@ import type { ClocksReply, ClocksRequest, ReportedClock } from '../../support/pr
 import { canServeChanges, type ChangesDeps } from './changes.ts'
 import { refusalOf } from './list.ts'
 import type { Refused } from './replica.ts'
+import type { ReportedRuns } from './reported-runs.ts'
 
 interface Entry {
   readonly partition: PartitionId
@@ -44,12 +45,14 @@ export function clockScopeOf({ n, durability }: BucketSettings): string {
 export class ClockReports {
   readonly #deps: ChangesDeps
   readonly #random: Random
+  readonly #runs: ReportedRuns
   /** The current series of each scope (`clockScopeOf`). */
   readonly #series = new Map<string, Series>()
 
-  constructor(deps: ChangesDeps, random: Random) {
+  constructor(deps: ChangesDeps, random: Random, runs: ReportedRuns) {
     this.#deps = deps
     this.#random = random
+    this.#runs = runs
   }
 
   answer(request: ClocksRequest): ClocksReply | Refused {
@@ -72,7 +75,10 @@ export class ClockReports {
       }
       if (entry.changedAt > since) changed.push({ partition, clock: clock && encodeDotSet(clock) })
     }
-    return { type: 'clocks', series: series.id, sequence: series.sequence, changed }
+    const reply = { type: 'clocks', series: series.id, sequence: series.sequence, changed } as const
+    if (!request.wantsRuns) return reply
+    const { ended, current } = this.#runs
+    return { ...reply, runs: [...(request.series === series.id ? [] : ended), ...(current ? [current] : [])] }
   }
 
   #seriesOf({ membersDigest, ring }: ClusterView, settings: BucketSettings): Series {

@@ -10,6 +10,7 @@ import {
   type EventId,
   type FeedCursor,
   type FeedIdentity,
+  type ForeignCursor,
   newCursor,
 } from './feed-cursor.ts'
 import { ownedText } from '../../owned.ts'
@@ -34,7 +35,7 @@ const BUDGET = { bytesMax: 16 << 20, shareOfNode: 1 / 32 }
  */
 const AGE_MS_MAX = 120_000
 /** Estimates of what a decoded cursor takes on the heap. */
-const HEAP_BYTES = { entry: 512, partition: 160, interval: 32 }
+const HEAP_BYTES = { entry: 512, partition: 160, interval: 32, watermark: 160 }
 /** Cursors up to this size are exempt from the budget, so that a few large ones cannot lock out the usual ones. */
 const SMALL_BYTES = 128 << 10
 
@@ -90,11 +91,11 @@ export class CursorCache {
     this.#heldBytes -= bytes
   }
 
-  decode(text: string, identity: FeedIdentity): FeedCursor | EventId | 'bad-cursor' | 'cursor-expired' {
+  decode(text: string, identity: FeedIdentity): FeedCursor | EventId | ForeignCursor | 'bad-cursor' {
     const known = this.#entries.get(text)
     if (known?.feed === JSON.stringify(identity)) return known.cursor
     const decoded = decodeCursor(text, identity)
-    if (typeof decoded !== 'string') this.#keep(ownedText(text), decoded, identity)
+    if (typeof decoded !== 'string' && 'watermarks' in decoded) this.#keep(ownedText(text), decoded, identity)
     return decoded
   }
 
@@ -108,7 +109,7 @@ export class CursorCache {
   #keep(text: string, cursor: FeedCursor | EventId, identity: FeedIdentity): void {
     if (this.#entries.has(text)) return
     const feed = JSON.stringify(identity)
-    const bytes = HEAP_BYTES.entry + text.length + feed.length + ('own' in cursor ? 0 : heapBytesOf(cursor))
+    const bytes = HEAP_BYTES.entry + text.length + feed.length + heapBytesOf(cursor)
     if (bytes > this.#bytesMax) return
     const now = this.#monotonic()
     this.#entries.set(text, { cursor, feed, bytes, keptAt: now })
@@ -121,8 +122,10 @@ export class CursorCache {
   }
 }
 
-function heapBytesOf(cursor: FeedCursor): number {
-  return HEAP_BYTES.partition * cursor.partitions.length + positionBytesOf(cursor)
+function heapBytesOf(cursor: FeedCursor | EventId): number {
+  const watermarkBytes = HEAP_BYTES.watermark * cursor.watermarks.marks.length
+  if ('own' in cursor) return watermarkBytes
+  return watermarkBytes + HEAP_BYTES.partition * cursor.partitions.length + positionBytesOf(cursor)
 }
 
 /** The size of a cursor's clocks and keys, which the sender of the cursor controls. */

@@ -47,6 +47,8 @@ interface StoredForm {
   readonly bytes: Uint8Array
 }
 
+/** The stored cursors that an id names. */
+type Named = Pick<EventId, 'own' | 'shared'>
 type Time = Pick<Clock, 'now' | 'monotonic'>
 type Store = Pick<CursorStore, 'here' | 'find' | 'save'>
 
@@ -66,8 +68,8 @@ export class EventIds {
     this.#store = store
   }
 
-  /** The id that follows `last` in a stream. */
-  async next(last: EventId | null, position: Position): Promise<EventId> {
+  /** What the id after `last` in a stream names. */
+  async next(last: Named | null, position: Position): Promise<Named> {
     const { cursor, isCaughtUp, isFirstPage, changesSeconds } = position
     let { own = null, shared = null } = last ?? {}
     const atMs = Math.floor(this.#clock.now())
@@ -109,14 +111,16 @@ export class EventIds {
   }
 
   async resolve(
-    { own, shared }: EventId,
+    { own, shared }: Named,
     { partitions, changesSeconds, budgetMs }: Readonly<Record<'partitions' | 'changesSeconds' | 'budgetMs', number>>,
-  ): Promise<FeedCursor | 'cursor-expired' | 'unreachable'> {
+  ): Promise<FeedCursor | 'overdue' | 'dropped' | 'unreachable'> {
     let mayReturn = false
+    let isOverdue = true
     for (const saved of [own, shared]) {
       if (saved === null) continue
       const found = await this.#store.find(saved.name, budgetMs)
       const overdueMs = this.#ageOf(saved) - changesSeconds * 1000
+      isOverdue &&= overdueMs > 0
       mayReturn ||= found === 'unreachable' && overdueMs <= eventIdLagMs(changesSeconds)
       const cursor = typeof found === 'string' ? null : decodePositions(found, partitions)
       if (cursor === null) continue
@@ -125,7 +129,8 @@ export class EventIds {
       const hasBegunAll = cursor.partitions.every(({ seen, pass }) => seen !== null || pass !== null)
       if (overdueMs <= 0 || hasBegunAll) return cursor
     }
-    return mayReturn ? 'unreachable' : 'cursor-expired'
+    if (mayReturn) return 'unreachable'
+    return isOverdue ? 'overdue' : 'dropped'
   }
 
   /**

@@ -8,14 +8,19 @@
 //
 // Invariant: a dot joins the cursor only after every key of its partition has been examined on a replica that had the
 // dot.
+//
+// The cursor's watermarks (`rollbacks.ts`) follow the rest of its text after a dot. A node below feature level 10 stops
+// reading where the first part's compressed stream ends, so it can continue from every cursor.
 
 import { deflateSync, inflateSync } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'
 import type { Actor } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { hashOfFields, hexOf } from '../../core/hash64.ts'
+import { MEMBERS_MAX } from '../../core/membership/identity.ts'
 import { KEY_BYTES_MAX } from '../../support/protocol/fields.ts'
 import { NAME_BYTES } from './cursor-store.ts'
+import { NO_WATERMARKS, STORAGE_TAG_BYTES, type Watermarks } from './rollbacks.ts'
 
 /** The consumer's position in one partition. */
 export interface Progress {
@@ -33,6 +38,7 @@ export interface FeedCursor {
   readonly partitions: readonly Progress[]
   /** The index in `partitions` at which the next page begins. It rotates, so that busy partitions starve no others. */
   readonly next: number
+  readonly watermarks: Watermarks
 }
 
 /** A reference to a cursor that the cluster stores (`cursor-store.ts`). */
@@ -52,6 +58,8 @@ export interface SavedCursor {
 export interface EventId {
   readonly own: SavedCursor | null
   readonly shared: SavedCursor | null
+  /** The stream's latest watermarks. A stored cursor has none, because the consumer may have read far beyond it. */
+  readonly watermarks: Watermarks
 }
 
 /** Identifies the feed that a cursor belongs to. An encoded cursor holds a hash of `question` and one of `source`. */
@@ -89,10 +97,13 @@ const IN_PASS = 2
 const ABSENT = 0
 const BEHIND = 1
 const CAUGHT_UP = 2
+/** The length of a run's id, which is the incarnation of its process. */
+const RUN_BYTES = 8
 const NO_FEED = { question: [], source: [] }
 
 export function newCursor({ partitions }: FeedIdentity): FeedCursor {
-  return { partitions: Array.from({ length: partitions }, () => ({ seen: null, pass: null })), next: 0 }
+  const positions = Array.from({ length: partitions }, () => ({ seen: null, pass: null }))
+  return { partitions: positions, next: 0, watermarks: NO_WATERMARKS }
 }
 
 /**
@@ -111,11 +122,56 @@ export function advance(progress: Progress, clock: DotSet, after: string | null)
 export function encodeCursor(cursor: FeedCursor | EventId, { question, source, partitions }: FeedIdentity): string {
   const writer = new ByteWriter('own' in cursor ? 128 : 64 * partitions + 64)
   writer.u8('own' in cursor ? FORMAT.eventId : FORMAT.cursor)
-  writer.hex(hexOf(hashOfFields([...question])), 8)
-  writer.hex(hexOf(hashOfFields([...source])), 8)
+  writer.hex(digestOf(question), 8)
+  writer.hex(digestOf(source), 8)
   if ('own' in cursor) for (const saved of [cursor.own, cursor.shared]) writeSaved(writer, saved)
   else writeProgress(writer, cursor)
+  const text = textOf(writer)
+  return cursor.watermarks.marks.length === 0 ? text : `${text}.${encodeWatermarks(cursor.watermarks)}`
+}
+
+function digestOf(fields: readonly string[]): string {
+  return hexOf(hashOfFields([...fields]))
+}
+
+function textOf(writer: ByteWriter): string {
   return deflateSync(writer.finish(), { level: 3 }).toString('base64url')
+}
+
+/** The inverse of `textOf`. Throws `MalformedBytes`, also if the checksum of the compressed stream is wrong. */
+function readerOf(text: string): ByteReader {
+  try {
+    return new ByteReader(inflateSync(Buffer.from(text, 'base64url'), { maxOutputLength: BYTES_MAX }))
+  } catch {
+    throw new MalformedBytes('not a compressed stream')
+  }
+}
+
+function encodeWatermarks({ membersVersion, marks }: Watermarks): string {
+  const writer = new ByteWriter()
+  writer.varint(membersVersion)
+  writer.list(marks, ({ storage, run, number, lsn }) => {
+    writer.hex(storage, STORAGE_TAG_BYTES)
+    writer.hex(run, RUN_BYTES)
+    writer.varint(number)
+    writer.varint(lsn)
+  })
+  return textOf(writer)
+}
+
+function decodeWatermarks(text: string): Watermarks {
+  const reader = readerOf(text)
+  const membersVersion = reader.varint()
+  const count = reader.count(STORAGE_TAG_BYTES + RUN_BYTES)
+  if (count > MEMBERS_MAX) throw new MalformedBytes('too many watermarks')
+  const marks = Array.from({ length: count }, () => ({
+    storage: reader.hex(STORAGE_TAG_BYTES),
+    run: reader.hex(RUN_BYTES),
+    number: reader.varint(),
+    lsn: reader.varint(),
+  }))
+  reader.end()
+  return { membersVersion, marks }
 }
 
 function writeProgress(writer: ByteWriter, { partitions, next }: FeedCursor): void {
@@ -141,24 +197,26 @@ function readSaved(reader: ByteReader): SavedCursor | null {
   return { name: reader.hex(NAME_BYTES), atMs: reader.varint(), isCaughtUp: state === CAUGHT_UP }
 }
 
+/** A cursor whose `source` is not that of the feed. */
+export interface ForeignCursor {
+  readonly isFrom: (source: FeedIdentity['source']) => boolean
+}
+
 export function decodeCursor(
   text: string,
   identity: FeedIdentity,
-): FeedCursor | EventId | 'bad-cursor' | 'cursor-expired' {
-  let bytes: Buffer
+): FeedCursor | EventId | ForeignCursor | 'bad-cursor' {
+  const dotAt = text.indexOf('.')
   try {
-    bytes = inflateSync(Buffer.from(text, 'base64url'), { maxOutputLength: BYTES_MAX })
-  } catch {
-    return 'bad-cursor'
-  }
-  try {
-    const reader = new ByteReader(bytes)
+    const reader = readerOf(dotAt < 0 ? text : text.slice(0, dotAt))
+    const watermarks = dotAt < 0 ? NO_WATERMARKS : decodeWatermarks(text.slice(dotAt + 1))
     const format = reader.u8()
     if (format !== FORMAT.cursor && format !== FORMAT.eventId) return 'bad-cursor'
-    if (reader.hex(8) !== hexOf(hashOfFields([...identity.question]))) return 'bad-cursor'
-    if (reader.hex(8) !== hexOf(hashOfFields([...identity.source]))) return 'cursor-expired'
+    if (reader.hex(8) !== digestOf(identity.question)) return 'bad-cursor'
+    const sourceDigest = reader.hex(8)
+    if (sourceDigest !== digestOf(identity.source)) return { isFrom: (source) => sourceDigest === digestOf(source) }
     if (format === FORMAT.eventId) {
-      const id = { own: readSaved(reader), shared: readSaved(reader) }
+      const id = { own: readSaved(reader), shared: readSaved(reader), watermarks }
       reader.end()
       return id
     }
@@ -171,7 +229,7 @@ export function decodeCursor(
     })
     reader.end()
     const areKeys = partitions.every(({ pass }) => Buffer.byteLength(pass?.after ?? '') <= KEY_BYTES_MAX)
-    return areKeys && next <= partitions.length ? { partitions, next } : 'bad-cursor'
+    return areKeys && next <= partitions.length ? { partitions, next, watermarks } : 'bad-cursor'
   } catch (error) {
     if (error instanceof MalformedBytes) return 'bad-cursor'
     throw error
@@ -193,14 +251,15 @@ function clockReader(reader: ByteReader, cursorChars: number): () => DotSet {
 }
 
 /**
- * Encodes a cursor for `cursor-store.ts`. The feed's identity and `next` are left out, so that equal positions have
- * equal bytes, even in different feeds.
+ * Encodes a cursor for `cursor-store.ts`. The feed's identity, `next` and the watermarks are left out, so that equal
+ * positions have equal bytes, even in different feeds.
  */
 export function encodePositions({ partitions }: FeedCursor): Uint8Array {
-  return Buffer.from(encodeCursor({ partitions, next: 0 }, { ...NO_FEED, partitions: partitions.length }), 'base64url')
+  const cursor = { partitions, next: 0, watermarks: NO_WATERMARKS }
+  return Buffer.from(encodeCursor(cursor, { ...NO_FEED, partitions: partitions.length }), 'base64url')
 }
 
 export function decodePositions(bytes: Uint8Array, partitions: number): FeedCursor | null {
   const cursor = decodeCursor(Buffer.from(bytes).toString('base64url'), { ...NO_FEED, partitions })
-  return typeof cursor === 'string' || 'own' in cursor ? null : cursor
+  return typeof cursor !== 'string' && 'partitions' in cursor ? cursor : null
 }

@@ -12,13 +12,16 @@ import { decodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import type { Clock } from '../../support/ports/clock.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
+import type { RunPosition } from '../../support/protocol/history-messages.ts'
 import type { ClocksReply, ClocksRequest } from '../../support/protocol/watch-messages.ts'
 import { SharedCalls } from './shared-calls.ts'
 
 export interface ReplicaClocksDeps {
   readonly clock: Clock
   readonly replicas: Pick<Replicas, 'request'>
-  readonly clocksHere: (request: ClocksRequest) => ClocksReply | { readonly type: 'refused' }
+  readonly featureLevels: FeatureSupport
+  readonly clocksHere: (request: ClocksRequest) => Promise<ClocksReply | { readonly type: 'refused' }>
   /** Returns a bucket's scope. Buckets of one scope share a table. */
   readonly scopeOf: (stored: string) => string
 }
@@ -33,11 +36,12 @@ interface Entry {
   readonly sequence: number
 }
 
-/** One member's clocks. */
+/** One member's clocks, and the runs of its directory. */
 export class ClockTable {
   readonly series: string
   #sequence = 0
   readonly #entries = new Map<PartitionId, Entry>()
+  #runs: RunPosition[] | null = null
 
   constructor(series: string) {
     this.series = series
@@ -45,6 +49,11 @@ export class ClockTable {
 
   get version(): ClocksVersion {
     return { series: this.series, sequence: this.#sequence }
+  }
+
+  /** The runs, oldest first. Null if the member is below feature level 10. */
+  get runs(): readonly RunPosition[] | null {
+    return this.#runs
   }
 
   /** The partition's clock, or null if the member cannot serve the partition. */
@@ -59,12 +68,22 @@ export class ClockTable {
     return changed
   }
 
-  /** Stores the reply's clocks, unless a later reply has already arrived. */
-  apply({ sequence, changed }: ClocksReply): void {
+  /** Stores the reply's runs and clocks, unless a later reply has already arrived. */
+  apply({ sequence, changed, runs }: ClocksReply): void {
+    if (runs !== undefined) this.#addRuns(runs)
     if (sequence <= this.#sequence) return
     for (const { partition, clock } of changed)
       this.#entries.set(partition, { partition, clock: clock && decodeDotSet(clock), sequence })
     this.#sequence = sequence
+  }
+
+  #addRuns(runs: readonly RunPosition[]): void {
+    const known = (this.#runs ??= [])
+    for (const run of runs) {
+      const last = known.at(-1)
+      if (last === undefined || run.number > last.number) known.push(run)
+      else if (run.number === last.number && run.lsn > last.lsn) known[known.length - 1] = run
+    }
   }
 }
 
@@ -82,7 +101,7 @@ export class ReplicaClocks {
 
   /** The member's clocks as of some moment after this call, or null if it refuses or does not answer. */
   current(member: string, view: ClusterView, stored: string, budgetMs: number): Promise<ClockTable | null> {
-    const { replicas, clocksHere, scopeOf } = this.#deps
+    const { replicas, featureLevels, clocksHere, scopeOf } = this.#deps
     const { membersDigest, self } = view
     if (membersDigest !== this.#membersDigest) this.#tables.clear()
     this.#membersDigest = membersDigest
@@ -90,9 +109,13 @@ export class ReplicaClocks {
     const name = `${member} ${scopeOf(stored)}`
     return this.#calls.run(`${member} ${stored} ${membersDigest} ${settingsVersion} ${budgetMs}`, async () => {
       const known = this.#tables.get(name)
-      const { series = '', sequence: since = 0 } = known?.version ?? {}
-      const request: ClocksRequest = { type: 'clocks', bucket: stored, series, since, membersDigest, settingsVersion }
-      const reply = member === self ? clocksHere(request) : await replicas.request(member, request, { budgetMs })
+      const wantsRuns = featureLevels.supports(member, 'feedWatermarks')
+      // Only a reply that starts from nothing has the ended runs.
+      const base = wantsRuns && known?.runs === null ? undefined : known
+      const { series = '', sequence: since = 0 } = base?.version ?? {}
+      const configVersion = { membersDigest, settingsVersion }
+      const request: ClocksRequest = { type: 'clocks', bucket: stored, series, since, ...configVersion, wantsRuns }
+      const reply = await (member === self ? clocksHere(request) : replicas.request(member, request, { budgetMs }))
       if (reply.type !== 'clocks') return null
       const table = known?.series === reply.series ? known : new ClockTable(reply.series)
       table.apply(reply)

@@ -10,6 +10,7 @@ import type { RunPosition } from '../../support/protocol/history-messages.ts'
 import { BootstrapState } from '../../dynamo/replica/bootstrap-state.ts'
 import { PartitionIndexes } from '../../dynamo/replica/partition-index.ts'
 import { Replica } from '../../dynamo/replica/replica.ts'
+import { ReportedRuns } from '../../dynamo/replica/reported-runs.ts'
 import { ResyncState } from '../../dynamo/replica/resync-state.ts'
 import { Storage } from '../../dynamo/storage/storage.ts'
 import { COPIED_CATALOG_NAMES, decideOnDamage } from './damaged-start.ts'
@@ -25,6 +26,8 @@ export interface StorageLayer {
   readonly recoveredLsn: number
   /** The earlier runs of the data directory. */
   readonly endedRuns: readonly RunPosition[]
+  /** The runs that change feeds have heard of. */
+  readonly reportedRuns: ReportedRuns
   /** Empty until the control plane knows the cluster. */
   readonly clusterViewCache: ClusterViewCache
   /** Throws a `cluster` error until the node has joined a cluster. */
@@ -56,6 +59,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
   const recoveredLsn = storage.lastLsn
   storage.onFailed((error) => lifecycle.onStorageFailed(error))
   const endedRuns = endLastRun(storage, options.name)
+  const reportedRuns = new ReportedRuns(storage, clock, recoveredLsn)
   const identity = await identityOf(storage, random)
   const clusterViewCache = new ClusterViewCache(options.name)
   const clusterView = clusterViewCache.required
@@ -101,6 +105,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     identity,
     recoveredLsn,
     endedRuns,
+    reportedRuns,
     clusterViewCache,
     clusterView,
     indexes,

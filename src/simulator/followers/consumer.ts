@@ -3,7 +3,7 @@
 // does, and now and then resume from their last event id.
 
 import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
-import type { ChangesOptions } from '../../server/node/api.ts'
+import type { ChangesOptions, ChangesOutcome } from '../../server/node/api.ts'
 import { ask } from '../clients/ask.ts'
 import { FollowerCopy, startOf } from '../checkers/buckets/following.ts'
 import { describeOutcome } from '../reports/describe.ts'
@@ -15,6 +15,7 @@ import { Access, TIMEOUT_MS } from './access.ts'
 import { BRIEF_SECONDS_MAX } from './plan.ts'
 
 type Selection = Pick<ChangesOptions, 'prefix' | 'shard'>
+type Expired = Extract<ChangesOutcome, { type: 'cursor-expired' }>
 
 interface Position {
   readonly cursor: string | null
@@ -22,7 +23,7 @@ interface Position {
   /** The event id that the consumer last resumed from. */
   readonly resumedFrom?: string
   readonly copy: FollowerCopy
-  /** The start time of the last request whose response said that there were no more changes. */
+  /** When the consumer began, or the start of its last request whose response said that there were no more changes. */
   readonly caughtUpAt: number
   /** Whether the consumer began at `now`, and so holds only the keys that have changed since. */
   readonly isPartial: boolean
@@ -167,7 +168,7 @@ export class Consumer {
     if (outcome?.type !== 'changes') {
       world.trace(`${what}: ${type}`)
       if (type === 'bad-cursor') this.#violate('has its own cursor refused')
-      if (type === 'cursor-expired') this.#expire()
+      if (outcome?.type === 'cursor-expired') this.#expire(outcome.cause)
       return type
     }
     const { changes, more } = outcome
@@ -189,24 +190,27 @@ export class Consumer {
     return more ? 'more' : changes.length > 0 ? 'caught up' : 'silent'
   }
 
-  #expire(): void {
-    const { cluster, clockStepsMs, faults, violations } = this.#world
+  /** Checks that a 410 has a real cause. No seed clears a followed bucket, or rolls back a member that then serves. */
+  #expire(cause: Expired['cause']): void {
+    const { cluster, clockStepsMs, faults, operations, violations } = this.#world
+    tally(operations, `feed expired: ${cause}`)
+    if (cause === 'rollback' || cause === 'cleared') this.#violate(`gets 410 with the false cause ${cause}`)
     const awayMs = cluster.time.now - this.#position.caughtUpAt
     const isEarly = awayMs + clockStepsMs <= 1000 * this.#bucket.settings.changesSeconds
     const wasFull = faults.has('filling-disks') || faults.has('full-disk')
-    const mayBeLost =
-      this.#position.cursor === this.#position.resumedFrom && wasFull && cluster.hosts.some(({ starts }) => starts > 1)
+    const isEventId = this.#position.cursor === this.#position.resumedFrom
+    const mayBeLost = cause === 'unknown' && isEventId && wasFull && cluster.hosts.some(({ starts }) => starts > 1)
     if (
       violations.judges('G23 expired cursors', isEarly && mayBeLost && 'full disks lost the cursor of an event id') &&
       isEarly
     )
-      this.#violate(`is told that its cursor has expired ${awayMs.toFixed(0)} ms after it had caught up`)
+      this.#violate(`is told that its cursor has expired ${awayMs.toFixed(0)} ms after it had caught up or begun`)
     this.#position = this.#beginning(false)
   }
 
   #beginning(isPartial: boolean): Position {
     const copy = new FollowerCopy(this.#world, this.#bucket.name, this.#name)
-    return { cursor: isPartial ? 'now' : null, copy, caughtUpAt: -Infinity, isPartial }
+    return { cursor: isPartial ? 'now' : null, copy, caughtUpAt: this.#world.cluster.time.now, isPartial }
   }
 
   #copied(position: Position): Position {

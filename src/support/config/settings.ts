@@ -277,8 +277,7 @@ export const SettingsSchema = Type.Object({
     minimum: 0,
     maximum: Number.MAX_SAFE_INTEGER,
     default: 0,
-    description:
-      'a new number expires all cursors of change feeds, as is needed after restoring snapshots; the same on all nodes',
+    description: 'a new number expires all cursors of change feeds; the same on all nodes',
     expected: 'a whole number from 0',
   }),
   pardon: Type.Array(Type.String(), {

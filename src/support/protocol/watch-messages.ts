@@ -1,6 +1,7 @@
 // The messages of watches and the change feed.
 
 import { STORED_NAME_BYTES_MAX } from './fields.ts'
+import { ENDED_RUNS } from './history-messages.ts'
 import {
   AMOUNT,
   BINARY,
@@ -123,8 +124,16 @@ export const CLOCKS = {
     since: AMOUNT,
     membersDigest: LABEL,
     settingsVersion: AMOUNT,
+    /** Asks for the reply's `runs`. Needs feature level 10. */
+    wantsRuns: optional(BOOLEAN),
   },
-  reply: { series: LABEL, sequence: AMOUNT, changed: listOf(REPORTED_CLOCK) },
+  reply: {
+    series: LABEL,
+    sequence: AMOUNT,
+    changed: listOf(REPORTED_CLOCK),
+    /** The runs of the receiver's directory, oldest first. Only the first reply of a series has those that have ended. */
+    runs: optional(ENDED_RUNS),
+  },
 }
 export type ClocksRequest = Message<'clocks', typeof CLOCKS.request>
 export type ClocksReply = Message<'clocks', typeof CLOCKS.reply>

@@ -12,7 +12,7 @@ test('a cached cursor is valid only for its own feed', () => {
   const text = cache.encode(cursor, identity)
   expect(cache.decode(text, { ...identity })).toBe(cursor)
   expect(cache.decode(text, { ...identity, question: ['cellar', '', '0/1'] })).toBe('bad-cursor')
-  expect(cache.decode(text, { ...identity, source: ['other', 'kitchen'] })).toBe('cursor-expired')
+  expect(cache.decode(text, { ...identity, source: ['other', 'kitchen'] })).toHaveProperty('isFrom')
 })
 
 test('the oldest cursors make room, and one beyond the whole budget displaces none', () => {

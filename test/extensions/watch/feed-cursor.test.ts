@@ -1,10 +1,12 @@
-// How large a cursor may become when it is decoded.
+// The encoding of a cursor, and how large a cursor may become when it is decoded.
 
+import { inflateSync } from 'node:zlib'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { CursorCache } from '../../../src/extensions/watch/cursor-cache.ts'
 import { decodeCursor, encodeCursor, type FeedCursor } from '../../../src/extensions/watch/feed-cursor.ts'
+import { NO_WATERMARKS } from '../../../src/extensions/watch/rollbacks.ts'
 
 /** All partitions have the same clock, so the cursor compresses as well as any can. */
 function cursorOf(partitions: number, actors: number, intervalsEach: number): FeedCursor {
@@ -13,13 +15,32 @@ function cursorOf(partitions: number, actors: number, intervalsEach: number): Fe
     const actor = number.toString(16).padStart(16, '0')
     for (let at = 0; at < intervalsEach; at++) seen.add({ actor, counter: 2 * at + 1 })
   }
-  return { partitions: Array.from({ length: partitions }, () => ({ seen, pass: null })), next: 0 }
+  return {
+    partitions: Array.from({ length: partitions }, () => ({ seen, pass: null })),
+    next: 0,
+    watermarks: NO_WATERMARKS,
+  }
 }
 
 function sentBack(cursor: FeedCursor): ReturnType<typeof decodeCursor> {
   const identity = { question: ['kitchen'], source: ['cluster'], partitions: cursor.partitions.length }
   return decodeCursor(encodeCursor(cursor, identity), identity)
 }
+
+test('watermarks come back unchanged or not at all, and an older node reads the cursor without them', () => {
+  const identity = { question: ['kitchen'], source: ['cluster'], partitions: 3 }
+  const marks = [{ storage: '0123456789ab', run: '00112233445566ff', number: 7, lsn: 2 ** 40 }]
+  const watermarks = { membersVersion: 5, marks }
+  const inflated = (text: string): Buffer => inflateSync(Buffer.from(text, 'base64url'))
+  // The lengths differ, so that the first part ends at each place in a group of base64.
+  for (let actors = 1; actors <= 12; actors++) {
+    const plain = cursorOf(3, actors, 1)
+    const text = encodeCursor({ ...plain, watermarks }, identity)
+    expect(decodeCursor(text, identity)).toMatchObject({ watermarks })
+    expect(decodeCursor(text.slice(0, -2), identity)).toBe('bad-cursor')
+    expect(inflated(text)).toEqual(inflated(encodeCursor(plain, identity)))
+  }
+})
 
 test.each([
   [1, 400_000],
@@ -54,7 +75,7 @@ test.each([
   const partitions = Array.from({ length }, (_, at) => ({ seen: clockOf(at * actors, actors), pass: null }))
   const read = vi.spyOn(ByteReader.prototype, 'actor')
   onTestFinished(() => read.mockRestore())
-  expect(sentBack({ partitions, next: 0 }) === 'bad-cursor').toBe(true)
+  expect(sentBack({ partitions, next: 0, watermarks: NO_WATERMARKS }) === 'bad-cursor').toBe(true)
   expect(read.mock.calls.length).toBeLessThan(20_000)
 })
 

@@ -16,3 +16,12 @@ test('a table names the partitions that have changed, and ignores a reply that w
   expect(table.clockOf(8)).toBeNull()
   expect([0, 1, 3].map((sequence) => table.changedSince(sequence))).toEqual([[7, 8], [8], []])
 })
+
+test('a table keeps the ended runs, and the furthest position of the current one', () => {
+  const table = new ClockTable('series')
+  const ended = { number: 1, run: 'a', lsn: 30 }
+  const current = (lsn: number) => ({ number: 2, run: 'b', lsn })
+  for (const runs of [[ended], [current(50)], [ended, current(40)], []])
+    table.apply({ type: 'clocks', series: 'series', sequence: 1, changed: [], runs })
+  expect(table.runs).toEqual([ended, current(50)])
+})

@@ -282,7 +282,8 @@ describe('a change feed', () => {
     expect(await dataOf(resumed, 1)).toEqual([third?.data])
     await node.clearBucket('b')
     await client.ended
-    expect(eventsOf(client).at(-1)).toMatchObject({ event: 'error', data: { status: 410, code: 'cursor-expired' } })
+    const problem = { status: 410, code: 'cursor-expired', cause: 'cleared' }
+    expect(eventsOf(client).at(-1)).toMatchObject({ event: 'error', data: problem })
     expect((await ask(FEED, { headers: { accept: 'text/event-stream', 'last-event-id': `${idle?.id}` } })).status).toBe(
       410,
     )

@@ -124,7 +124,7 @@ test('after its cursor has expired, every run fails and asks for a prune until o
   const { source, target, run, catchUp } = await move(['gone', 'kept'])
   await catchUp()
   await db.bucket(source).delete('gone')
-  vi.spyOn(node, 'changes').mockResolvedValueOnce({ type: 'cursor-expired' })
+  vi.spyOn(node, 'changes').mockResolvedValueOnce({ type: 'cursor-expired', cause: 'too-old' })
   const asksForPrune = async (...flags: string[]) => {
     const { status, stderr } = await run('--once', ...flags)
     expect(status).toBe(stderr.includes('--once --prune') ? 1 : 0)

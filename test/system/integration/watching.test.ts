@@ -52,7 +52,7 @@ test(
     }
     await put('k', 'third')
     for (const [at, path] of paths.entries()) {
-      expect(before[at]?.lastId()?.length).toBeLessThan(200)
+      expect(before[at]?.lastId()?.length).toBeLessThan(300)
       const after = await stream(2, path, before[at]?.lastId())
       await after.shows('"third"')
       expect(after.text()).not.toContain('"first"')

@@ -82,7 +82,7 @@ export class LockLostError extends QuorateError {
   override readonly name: string = 'LockLostError'
 }
 
-/** The feed cannot continue from the cursor. Discard the copy, and start again without a cursor. */
+/** The feed cannot continue from the cursor, and `problem.cause` says why. Discard the copy, and start again. */
 export class CursorExpiredError extends QuorateError {
   override readonly name: string = 'CursorExpiredError'
 }

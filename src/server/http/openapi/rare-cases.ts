@@ -121,13 +121,13 @@ const FEED_IDS = [
 const FEED_PAGES = [
   'A page ends at 1000 changes or about 4 MiB. If there are more shards than partitions, some are empty.',
   'A cursor takes about 10 kB with three nodes, and grows with the partitions and the nodes’ restarts, to several times that. Its limit is 1 MiB, whatever `--value-bytes-max` is. If it is too long for a URL, send it in the body of a POST, or use shards.',
-  'A cursor of another cluster or `--feed-epoch` gets 410 `cursor-expired` too.',
+  '410 `cursor-expired` has a `cause`. `too-old` means only that the consumer was away for longer than `changesSeconds`, and `lost-keys` that the bucket also has an open loss. `rollback` means that members were restored from copies older than the cursor, and `cleared` that the bucket was cleared or deleted. A cursor of another cluster or `--feed-epoch` gets `unknown`, as does an old one if too few members answer to rule out a rollback.',
   '500 `value-lost` means that the value of `key` is lost, which holds up its partition. With `?skipLost=true`, a page names such keys in `lost` and goes on.',
   'After 503 `quorum-not-met`, retry with the same cursor. With a `w` of 1 or `all`, a strict read needs every replica.',
 ]
 
 const FEED_COSTS = [
-  'A page costs one small request to each member of the read quorums, and a strict read of each changed key. Consumers that ask one node with the same parameters and cursor share it.',
+  'A page costs one small request to each member of the read quorums, a strict read of each changed key, and one more small request to each member if the cursor moves. Consumers that ask one node with the same parameters and cursor share it.',
   'A write outside the bucket or prefix wakes no consumer. One in another shard causes an empty page, at most 20 times a second.',
   'A waiting consumer gets an empty page every 10 s, or four per `changesSeconds` if that is more. A lost notification delays a change until then.',
   'Replicas remember at least 8 MiB of changed keys, about 50 for each partition. They scan their records for a consumer that is new or further behind.',

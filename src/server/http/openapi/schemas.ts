@@ -364,6 +364,7 @@ export const ProblemJson = Type.Object(
     detail: text(),
     code: Type.Unsafe<string>({ type: 'string', enum: Object.keys(PROBLEMS) }),
     index: optional(integer('In a transaction: the position of the operation that failed, counted from 0.')),
+    cause: optional(text('Of `cursor-expired`: `too-old`, `lost-keys`, `rollback`, `cleared` or `unknown`.')),
   },
   { $id: 'Problem', additionalProperties: true, description: 'RFC 9457 problem details.' },
 )
