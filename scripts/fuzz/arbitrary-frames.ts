@@ -269,7 +269,15 @@ const request: Arbitrary<Request> = fc.oneof(
     antiEntropy: fc.boolean(),
     setAtMs: amount,
   }),
-  fc.record({ type: fc.constant('absence' as const), members: fc.array(bucket), sync: fc.boolean() }),
+  fc.record(
+    {
+      type: fc.constant('absence' as const),
+      members: fc.array(bucket),
+      sync: fc.boolean(),
+      withSizes: fc.constant(true),
+    },
+    { requiredKeys: ['type', 'members', 'sync'] },
+  ),
   fc.record({
     type: fc.constant('removals' as const),
     removals: fc.array(
@@ -590,14 +598,18 @@ const reply: Arbitrary<Reply> = fc.oneof(
     { type: fc.constant('stalls' as const), warnings: fc.array(label), findings: fc.array(finding) },
     { requiredKeys: ['type', 'warnings'] },
   ),
-  fc.record({
-    type: fc.constant('absence' as const),
-    silentMs: amount,
-    syncedMs: amount,
-    unreachable: fc.array(bucket),
-    memory: room,
-    disk: orNull(room),
-  }),
+  fc.record(
+    {
+      type: fc.constant('absence' as const),
+      sizes: fc.array(fc.record({ n: fc.integer({ min: 1, max: 7 }), memory: amount, disk: amount }), { maxLength: 3 }),
+      silentMs: amount,
+      syncedMs: amount,
+      unreachable: fc.array(bucket),
+      memory: room,
+      disk: orNull(room),
+    },
+    { requiredKeys: ['type', 'silentMs', 'syncedMs', 'unreachable', 'memory', 'disk'] },
+  ),
   fc.record({ type: fc.constant('removals' as const) }),
   fc.record({ type: fc.constant('cancel' as const) }),
   fc.record({ type: fc.constant('verdicts' as const) }),

@@ -18,7 +18,22 @@ import { Ring } from '../ring/ring.ts'
  */
 export type MemberCondition = 'complete' | 'resyncing' | 'rebuilding' | 'away' | 'removed'
 
-/** `MemberPlanJson` in `schemas/status.ts` describes the fields. */
+/** The partitions of one replication factor whose replicas change. */
+export interface Moves {
+  readonly n: number
+  /** The number of partitions that each ring member holds now. */
+  readonly owned: ReadonlyMap<string, number>
+  readonly partitions: readonly {
+    /** The members that hold the partition now and are not being removed. */
+    readonly sources: readonly string[]
+    /** The members that receive it, in the running transition or in the planned one. */
+    readonly receivers: readonly string[]
+    /** The members that drop it before the planned transition, which itself frees no room until it has ended. */
+    readonly droppers: readonly string[]
+  }[]
+}
+
+/** `MemberPlanJson` in `schemas/status.ts` describes the fields, except `moves`, which `room.ts` needs. */
 export interface Prediction {
   readonly replicationFactors: readonly number[]
   readonly homesMoved: number
@@ -27,6 +42,8 @@ export interface Prediction {
   readonly away: readonly string[]
   readonly needsForce: boolean
   readonly members: readonly { readonly name: string; readonly before: number; readonly after: number }[]
+  /** In ascending order of n. */
+  readonly moves: readonly Moves[]
 }
 
 /** Lets the caller do other work during a long computation. */
@@ -64,6 +81,7 @@ function together(a: FactorPlan, b: FactorPlan): FactorPlan {
     atRisk: [...a.atRisk, ...b.atRisk],
     away: [...new Set([...a.away, ...b.away])].sort(),
     needsForce: a.needsForce || b.needsForce,
+    moves: [...a.moves, ...b.moves],
     members: a.members.map(({ name, before, after }, i) => ({
       name,
       before: before + (b.members[i]?.before ?? 0),
@@ -133,6 +151,14 @@ function planOfFactor(
   )
   const names = [...new Set([...before.members, ...after.members])].sort()
   const owned = (ring: Ring, name: string): number => ring.ownedPartitions(name, n).length
+  const moving = partitions.flatMap((partition) => {
+    const holders = current.primaries(partition)
+    const atPeak = [...new Set([...start.primaries(partition), ...after.primaries(partition)])]
+    const receivers = atPeak.filter((name) => !holders.includes(name))
+    const droppers = holders.filter((name) => !atPeak.includes(name))
+    if (receivers.length + droppers.length === 0) return []
+    return [{ sources: holders.filter((name) => !gone.has(name)), receivers, droppers }]
+  })
   return {
     replicationFactors: [n],
     homesMoved: moved,
@@ -141,6 +167,7 @@ function planOfFactor(
     away: [...away].sort(),
     needsForce: (isRemoval && atRisk.length > 0) || memberThatMustStay(table, changes.map(unforced)) !== null,
     members: names.map((name) => ({ name, before: owned(start, name), after: owned(after, name) })),
+    moves: [{ n, owned: new Map(current.members.map((name) => [name, owned(current, name)])), partitions: moving }],
   }
 }
 

@@ -1,8 +1,11 @@
 // Estimates whether the members have room for the data that a membership change would move to them.
+//
+// Each replication factor has partitions of its own, and their sizes have nothing in common: a bucket with n=1 may hold
+// all the data while those of the default n are empty. So the members report their data by replication factor, and a
+// partition counts as large as the average one of that factor on the members that hold it.
 
 import { named, subject } from '../name-list.ts'
-import type { MemberTable } from '../membership/member-table.ts'
-import type { Prediction } from './prediction.ts'
+import type { MemberCondition, Moves, Prediction } from './prediction.ts'
 
 /**
  * The safety margin on the space that a member needs for incoming data. Partitions differ in size, and stored data
@@ -25,6 +28,8 @@ export interface MemberRoom {
   readonly memory: Room
   /** Null without a disk, or if its size is unknown. */
   readonly disk: Room | null
+  /** The `dataBytes` of each resource, by replication factor. A member of release 0.10.0 does not report them. */
+  readonly sizes?: readonly Readonly<Record<'n' | Resource, number>>[] | undefined
 }
 
 /** The bytes by which one of a member's budgets is too small. */
@@ -35,39 +40,81 @@ export interface Shortage {
 }
 
 export interface RoomFacts {
-  readonly table: MemberTable
+  readonly conditions: ReadonlyMap<string, MemberCondition>
   /** A member without a reply has no shortage. */
   readonly replies: ReadonlyMap<string, MemberRoom | null>
 }
 
-/**
- * Estimates what each member would receive from the size of the average partition. `ownedBy` gives the partition
- * replicas that a member holds now, for all replication factors in use. Shortages of disk space come first.
- */
-export function shortagesIn(
-  { table, replies }: RoomFacts,
-  plan: Pick<Prediction, 'members'>,
-  ownedBy: (member: string) => number,
-): Shortage[] {
+/** For one replication factor, the average size of a partition on each member for which it is known. */
+type PartitionSizes = Map<string, number>
+
+/** Shortages of disk space come first. */
+export function shortagesIn(facts: RoomFacts, { members, moves }: Pick<Prediction, 'members' | 'moves'>): Shortage[] {
   return (['disk', 'memory'] as const).flatMap((resource) => {
-    const rooms = plan.members.flatMap(({ name, after }) => {
-      const room = replies.get(name)?.[resource]
+    const growth = growthOf(moves, partitionSizes(facts, moves, resource))
+    return members.flatMap(({ name }) => {
+      const room = facts.replies.get(name)?.[resource]
       if (!room) return []
-      const owned = table.transitions.mayPropose(name) ? ownedBy(name) : 0
-      return [{ ...room, name, after, owned }]
-    })
-    const owners = rooms.filter(({ owned }) => owned > 0)
-    const totalBytes = owners.reduce((sum, { dataBytes }) => sum + dataBytes, 0)
-    const totalOwned = owners.reduce((sum, { owned }) => sum + owned, 0)
-    const bytesEach = totalBytes / Math.max(1, totalOwned)
-    return rooms.flatMap(({ name, after, owned, dataBytes, freeBytes }) => {
       // A joining node has received a part of its share already.
-      const receivedBytes = owned === 0 ? dataBytes : 0
-      const incomingBytes = (after - owned) * bytesEach - receivedBytes
-      const bytes = Math.ceil((ROOM_FACTOR * incomingBytes - freeBytes) / USABLE_SHARE)
+      const receivedBytes = moves.some(({ owned }) => owned.has(name)) ? 0 : room.dataBytes
+      const incomingBytes = (growth.get(name) ?? 0) - receivedBytes
+      const bytes = Math.ceil((ROOM_FACTOR * incomingBytes - room.freeBytes) / USABLE_SHARE)
       return bytes > 0 ? [{ member: name, resource, bytes }] : []
     })
   })
+}
+
+/** The bytes by which each member's data grows. */
+function growthOf(moves: readonly Moves[], sizesByFactor: ReadonlyMap<number, PartitionSizes>): Map<string, number> {
+  const growth = new Map<string, number>()
+  const add = (name: string, bytes: number): void => void growth.set(name, (growth.get(name) ?? 0) + bytes)
+  for (const { n, partitions } of moves) {
+    const sizes = sizesByFactor.get(n) as PartitionSizes
+    const usualBytes = meanOf([...sizes.values()])
+    for (const { sources, receivers, droppers } of partitions) {
+      // The data of a partition whose replicas are all being removed is lost.
+      if (sources.length === 0) continue
+      const known = sources.flatMap((name) => sizes.get(name) ?? [])
+      const bytes = known.length > 0 ? meanOf(known) : usualBytes
+      for (const name of receivers) add(name, bytes)
+      for (const name of droppers) add(name, -bytes)
+    }
+  }
+  return growth
+}
+
+function partitionSizes(facts: RoomFacts, moves: readonly Moves[], resource: Resource): Map<number, PartitionSizes> {
+  // A rebuilding member has only a part of its data.
+  const replies = [...facts.replies].filter(([name]) => facts.conditions.get(name) !== 'rebuilding')
+  const byFactor = new Map<number, PartitionSizes>()
+  for (const { n, owned } of moves) {
+    const sizes: PartitionSizes = new Map()
+    for (const [name, reply] of replies) {
+      const count = owned.get(name)
+      if (count && reply?.sizes) sizes.set(name, (reply.sizes.find((one) => one.n === n)?.[resource] ?? 0) / count)
+    }
+    byFactor.set(n, sizes)
+  }
+  // A member that reports only its total is taken to have partitions like the others, and the rest in those of its
+  // smallest n, about which the others know least.
+  for (const [name, reply] of replies) {
+    const room = reply?.[resource]
+    if (!room || reply.sizes) continue
+    let restBytes = room.dataBytes
+    const held = moves.filter(({ owned }) => owned.get(name))
+    for (const { n, owned } of held.toReversed()) {
+      const sizes = byFactor.get(n) as PartitionSizes
+      const count = owned.get(name) as number
+      const bytes = n === held[0]?.n ? restBytes : Math.min(restBytes, count * meanOf([...sizes.values()]))
+      sizes.set(name, bytes / count)
+      restBytes -= bytes
+    }
+  }
+  return byFactor
+}
+
+function meanOf(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value, 0) / Math.max(1, values.length)
 }
 
 export function membersIn(shortages: readonly Shortage[]): string[] {

@@ -14,6 +14,7 @@ import {
   NAME,
   nullable,
   oneOf,
+  optional,
   textOf,
   tuple,
   tupleFor,
@@ -29,6 +30,8 @@ export const ABSENCE = {
     members: listOf(NAME),
     /** Whether to start an anti-entropy round now. */
     sync: BOOLEAN,
+    /** From feature level 10 on: whether to reply with `sizes`. */
+    withSizes: optional(BOOLEAN),
   },
   reply: {
     /** For how long the member has listened for all of them in vain. */
@@ -39,6 +42,8 @@ export const ABSENCE = {
     memory: ROOM,
     /** Null without a disk, or if its size is unknown. */
     disk: nullable(ROOM),
+    /** The `dataBytes` of `memory` and `disk`, for each replication factor that has records. */
+    sizes: optional(listOf(tuple({ n: INTEGER, memory: AMOUNT, disk: AMOUNT }))),
   },
 }
 export type AbsenceRequest = Message<'absence', typeof ABSENCE.request>

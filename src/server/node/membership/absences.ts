@@ -9,7 +9,7 @@ import type { AbsenceReply, AbsenceRequest } from '../../../support/protocol/rem
 import type { AntiEntropy } from '../../../dynamo/repair/anti-entropy.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { NodeOptions } from '../options.ts'
-import { roomOf } from '../status/room.ts'
+import { roomOf, sizesByFactor } from '../status/room.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
 /** The age of something that has never happened. */
@@ -52,7 +52,7 @@ export class Absences {
     return this.#ageOf(Math.max(since, ...members.map((member) => links.lastHeardAt(member) ?? -Infinity)))
   }
 
-  answer({ members, sync }: AbsenceRequest): AbsenceReply {
+  answer({ members, sync, withSizes }: AbsenceRequest): AbsenceReply {
     const { options, membership, links, antiEntropy, syncSoon } = this.#deps
     // If one member's syncs keep failing, the requests go on, and must not keep the others syncing without a pause.
     if (sync && this.#ageOf(this.#wokenAt) > options.timings.repairBudgetMs / 2) {
@@ -68,6 +68,7 @@ export class Absences {
       syncedMs: this.#isRead(options.name) ? Math.max(0, ...syncAges) : 0,
       unreachable: others.filter((name) => !links.reachable(name)),
       ...roomOf(this.#deps, options),
+      ...(withSizes && { sizes: sizesByFactor(this.#deps) }),
     }
   }
 

@@ -15,7 +15,7 @@ import { type MemberCondition, setOffBy, unknownIn } from '../../../core/removal
 import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'
 import { shortagesCausedBy } from './room-check.ts'
-import { pollAbsence, unsyncedWithout } from './survivor-sync.ts'
+import { pollRoom, unsyncedWithout } from './survivor-sync.ts'
 import { exchangeMemberTables } from './table-exchange.ts'
 import { isGuarded, judge, type Decision } from '../../../core/removal/decision.ts'
 import { roomWarnings } from '../../../core/removal/room.ts'
@@ -69,7 +69,7 @@ export async function guardedChange(
   const [conditions, { buckets, hasLowerW }, replies] = await Promise.all([
     pollConditions(components, options, table),
     raisedQuorums.settingsToCount(links.members),
-    ifNoRoom && pollAbsence(components, options, gone, false),
+    ifNoRoom && pollRoom(components, options, gone),
   ])
   const up = table.names.filter((name) => conditions.get(name) !== 'away' || reachability.from(name) === 'others')
   for (const name of table.names) if (others.has(subjectOf(name))) conditions.set(name, 'removed')
@@ -78,7 +78,8 @@ export async function guardedChange(
   const pause = (): Promise<unknown> => sleep(options.clock, 0)
   const decision = await judge(facts, changes, pause)
   const lacksRoom = replies ? await shortagesCausedBy({ ...facts, replies }, changes, decision.plan, pause) : []
-  const plan: MemberPlan = { ...decision.plan, unsynced, lacksRoom }
+  const { moves: _, ...summary } = decision.plan
+  const plan: MemberPlan = { ...summary, unsynced, lacksRoom }
   if (!isMade) return accepted(plan, [])
 
   const isTooLarge = ifNoRoom === 'refuse' && lacksRoom.length > 0

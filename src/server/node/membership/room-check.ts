@@ -4,11 +4,10 @@ import type { Change } from '../../../core/membership/changes.ts'
 import { planOf, type Pause, type Prediction, withSetOff } from '../../../core/removal/prediction.ts'
 import type { GuardFacts } from '../../../core/removal/decision.ts'
 import { type RoomFacts, type Shortage, shortagesIn } from '../../../core/removal/room.ts'
-import { Ring } from '../../../core/ring/ring.ts'
 
 /**
- * Only a member whose share grows counts. So a running change that does not fit blocks neither its own repetition nor a
- * change that relieves it.
+ * While another change is running, only a member whose share grows counts. So a change that does not fit blocks neither
+ * its own repetition nor a change that relieves it.
  */
 export async function shortagesCausedBy(
   facts: GuardFacts & RoomFacts,
@@ -17,7 +16,7 @@ export async function shortagesCausedBy(
   pause: Pause,
 ): Promise<Shortage[]> {
   const { table, buckets, conditions } = facts
-  const { layouts, next, leaving } = table.transitions
+  const { step, next, leaving } = table.transitions
   if (changes.every(({ type, name }) => type === 'leave' && leaving.includes(name))) return []
   // A plan includes the running transition, but not the departures that wait for the next one.
   const queued = next.ringMembers
@@ -27,9 +26,8 @@ export async function shortagesCausedBy(
     queued.length === 0
       ? plan
       : await planOf(table, [...withSetOff(table, changes), ...queued], buckets, conditions, pause)
-  const ring = new Ring(layouts, table.params.partitions)
+  const shortages = shortagesIn(facts, eventual)
+  if (step === 'committed' && queued.length === 0) return shortages
   const growing = plan.members.filter(({ before, after }) => after > before).map(({ name }) => name)
-  return shortagesIn(facts, eventual, (member) =>
-    plan.replicationFactors.reduce((sum, n) => sum + ring.ownedPartitions(member, n).length, 0),
-  ).filter(({ member }) => growing.includes(member))
+  return shortages.filter(({ member }) => growing.includes(member))
 }

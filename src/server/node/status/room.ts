@@ -27,8 +27,22 @@ export function roomOf(
   return { memory, disk: { dataBytes: memtable.totalBytes + valueStats.liveBytes, freeBytes } }
 }
 
-export function evictableBytesOf(parts: StorageLayer & ControlPlane): number {
-  return [...parts.replica.evictor.buckets].reduce((sum, { bytes }) => sum + bytes, movableBytesOf(parts))
+/** Splits the `dataBytes` of `roomOf` by the replication factors of the buckets. */
+export function sizesByFactor(parts: StorageLayer & ControlPlane): NonNullable<AbsenceReply['sizes']> {
+  const { memtable } = parts.storage
+  const byFactor = Map.groupBy(memtable.buckets(), (bucket) => parts.buckets.resolve(bucket).settings.n)
+  return [...byFactor].map(([n, buckets]) => {
+    const usages = buckets.map((bucket) => memtable.usageOf(bucket))
+    const bytes = usages.reduce((sum, usage) => sum + usage.bytes, 0)
+    const inFiles = usages.reduce((sum, usage) => sum + usage.diskBytes, 0)
+    return { n, memory: Math.max(0, bytes - evictableBytesOf(parts, n)), disk: bytes + inFiles }
+  })
+}
+
+/** With `n`, only the buckets of that replication factor count. */
+export function evictableBytesOf(parts: StorageLayer & ControlPlane, n?: number): number {
+  const caches = [...parts.replica.evictor.buckets].filter(({ settings }) => n === undefined || settings.n === n)
+  return caches.reduce((sum, { bytes }) => sum + bytes, movableBytesOf(parts, n))
 }
 
 /**

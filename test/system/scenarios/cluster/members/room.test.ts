@@ -1,12 +1,13 @@
 // Membership changes whose data does not fit: their refusal, and the ways out once one has begun.
 
 import { expect, test } from 'vitest'
+import { LEVEL_OF } from '../../../../../src/core/feature-levels.ts'
 import { ALL_BUCKETS } from '../../../../../src/core/findings.ts'
 import type { Change } from '../../../../../src/core/membership/changes.ts'
 import type { MembersOutcome } from '../../../../../src/server/node/api.ts'
 import { NO_DISK_FAULTS } from '../../../../../src/simulator/machines/simulated-disk.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
-import { configure, nodeOf, Scenario } from '../scenario.ts'
+import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
 
 const VALUE = 'v'.repeat(10_000)
 const KEYS = Array.from({ length: 120 }, (_, i) => `k${i}`)
@@ -82,6 +83,75 @@ test.for(RESOURCES)('a leave is accepted and finishes once the member has the %s
   await s.cluster.time.runFor(5000)
   expect(await ask(s, leave(s.f), 'make')).toMatchObject({ type: 'ok' })
   await expectFinished(s)
+})
+
+/** `data` has the number of values by replication factor. */
+const MIXES = [
+  { type: 'leave', nodes: 2, data: { 1: 64 } },
+  { type: 'set', nodes: 3, data: { 2: 64 } },
+  { type: 'leave', nodes: 4, data: { 1: 0, 3: 64 } },
+  { type: 'set', nodes: 6, data: { 1: 0, 5: 32 } },
+  { type: 'leave', nodes: 3, data: { 1: 64, 3: 64 } },
+  { type: 'leave', nodes: 4, data: { 1: 64, 2: 32, 5: 32 } },
+]
+const ESTIMATES = MIXES.flatMap((mix) => [false, true].map((isOlder) => ({ ...mix, isOlder })))
+
+test.for(ESTIMATES)(
+  'the room that a $type needs is what arrives, with $nodes members, the values $data, and older members: $isOlder',
+  async ({ nodes, data, type, isOlder }) => {
+    const s = await Scenario.begin({ nodes, partitions: 32, limits: LIMITS })
+    const [asked, cramped] = s.cluster.hosts as [Host, Host]
+    const changed = nodes === 2 ? asked : s.cluster.hosts.at(-1)!
+    for (const [n, count] of Object.entries(data)) {
+      const bucket = `${BUCKET}-${n}`
+      await s.cluster.time.runToCompletion(nodeOf(asked).putBucket(bucket, { n: Number(n), values: 'memory' }))
+      // Every partition gets as many values, so that the estimate can be exact.
+      const counts = new Map<number, number>()
+      for (let i = 0, left = count; left > 0; i++) {
+        const { partition } = nodeOf(asked).status.place(bucket, `k${i}`)
+        if ((counts.get(partition) ?? 0) >= count / 32) continue
+        counts.set(partition, (counts.get(partition) ?? 0) + 1)
+        await s.write(asked, VALUE, { bucket, w: 'all' }, `k${i}`)
+        left--
+      }
+    }
+    for (const host of isOlder ? s.cluster.hosts.slice(1) : []) {
+      await s.kill(host)
+      configure(host, { featureLevel: LEVEL_OF.sizesByFactor - 1 })
+      await s.restart(host)
+    }
+    const storedBytes = (): number => cramped.node!.components!.storage.memtable.totalBytes
+    const before = storedBytes()
+    await s.kill(cramped)
+    s.cluster.limits = { ...LIMITS, bytesMax: 4000 }
+    await s.restart(cramped)
+    const { usedBytes } = cramped.node!.components!.storage.status.capacity.disk!
+    cramped.disk.faults = { ...NO_DISK_FAULTS, capacityBytes: usedBytes + 10_000 }
+    await s.cluster.time.runFor(5000)
+    const change = type === 'leave' ? leave(changed) : weigh(cramped, 3)
+    const refusal = await ask(s, change, 'make', asked)
+
+    await s.kill(cramped)
+    s.cluster.limits = LIMITS
+    cramped.disk.faults = NO_DISK_FAULTS
+    await s.restart(cramped)
+    expect(await ask(s, change, 'make', asked)).toMatchObject({ type: 'ok', plan: { lacksRoom: [] } })
+    await s.until(() => !s.cluster.isChanging, 120_000)
+    // A member without any room lacks what arrives, with the margins of a quarter for its data and for its reserve.
+    const needed = 1.25 * 1.25 * (storedBytes() - before)
+    const ratios = refusal.type === 'no-room' ? refusal.lacksRoom.map((one) => [one.resource, one.bytes / needed]) : []
+    expect(ratios).toEqual(RESOURCES.map((resource) => [resource, expect.closeTo(1, 1) as number]))
+  },
+)
+
+test.for([true, false])('a leave needs room for its own data, if it holds all keys of a bucket: %s', async (holds) => {
+  const s = await Scenario.begin({ nodes: 3, partitions: 32, bucket: { n: 1, values: 'memory' }, limits: LIMITS })
+  const [holder, empty, cramped] = s.cluster.hosts as [Host, Host, Host]
+  const held = KEYS.filter((key) => nodeOf(holder).status.place(BUCKET, key).preferenceList[0] === holder.name)
+  for (const key of held) await s.write(holder, VALUE, {}, key)
+  await cramp(s, 'memory', [cramped], 50_000)
+  const lacksRoom = holds ? [{ member: cramped.name, resource: 'memory' }] : []
+  expect(await ask(s, leave(holds ? holder : empty), 'plan', holder)).toMatchObject({ plan: { lacksRoom } })
 })
 
 test('a member that does not report its room blocks nothing', async () => {
