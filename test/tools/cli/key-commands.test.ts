@@ -16,6 +16,9 @@ async function cli(...argv: string[]): Promise<Ran> {
 
 const RECEIPT = 'n=3, required=2, replied=3, hinted=0, durable=2, guarantee="strict", node="node-0", ring=17'
 
+const onTerminal = (...flags: string[]): Promise<Ran> =>
+  runCli(['get', 'b', 'k', ...flags, '--url', node.url], { terminal: true })
+
 const SIBLINGS: Reply = {
   status: 300,
   body: { siblings: ['v1', 'v2'].map((version) => ({ version, text: version })) },
@@ -58,8 +61,8 @@ describe('get', () => {
     const clock = 'node-0:2, node-1:1'
     const body = { siblings: ['node-0:2', 'node-1:1'].map((dot, at) => ({ version: `v${at}`, dot, text: 'x' })) }
     reply = () => ({ status: 300, headers: { 'quorate-clock': clock }, body })
-    const { stdout, stderr } = await cli('get', 'b', 'k', '--explain', '--quiet')
-    expect(stdout).toMatch(/version +dot .*\nv0 +node-0:2 .*\nv1 +node-1:1 /i)
+    const { stdout, stderr } = await onTerminal('--explain', '--quiet')
+    expect(stdout).toMatch(/version .* dot .*\n.*\n.* v0 .* node-0:2 .*\n.* v1 .* node-1:1 /)
     expect(stderr).toMatch(/^clock +node-0:2, node-1:1$/m)
     expect(JSON.parse((await cli('get', 'b', 'k', '--explain', '--json')).stdout)).toMatchObject({ clock, ...body })
 
@@ -94,26 +97,20 @@ describe('get', () => {
       { version: 'v2', href: '/y', contentType: 'image/png', lastModified: 'now', meta: {}, base64: 'AAA=' },
     ]
     reply = () => ({ status: 300, headers: { 'quorate-context': 'Both' }, body: { context: 'Both', siblings } })
-    const { status, stdout, stderr } = await cli('get', 'b', 'k')
+    const { status, stdout, stderr } = await onTerminal()
     expect(status).toBe(0)
-    expect(stdout.split('\n').slice(1, 3)).toEqual([
-      expect.stringMatching(/^v1 .*"one\\ntwo"$/),
-      expect.stringMatching(/^v2 .*binary, 2 B/),
-    ])
+    expect(stdout).toMatch(/v1 .*"one\\ntwo".*v2 .*binary, 2 B/s)
     expect(stderr).toContain('Both')
     expect(stderr).toContain('--sibling')
   })
 
-  it('says in one line that a table of siblings is not the value, also with --quiet', async () => {
+  it('gives a pipe no table of siblings, and exits with 1', async () => {
     reply = () => SIBLINGS
-    const { stdout } = await cli('get', 'b', 'k')
-    expect(await cli('get', 'b', 'k', '--quiet')).toEqual({ status: 0, stdout, stderr: saying(/^2 siblings: .*\n$/) })
+    expect(await cli('get', 'b', 'k')).toEqual({ status: 1, stdout: '', stderr: saying(/2 siblings.* one of v1, v2/) })
   })
 })
 
 describe('get --value', () => {
-  const onTerminal = (): Promise<Ran> => runCli(['get', 'b', 'k', '--value', '--url', node.url], { terminal: true })
-
   it.for(['tea', 'tea\n', '', '\x1b[2J\0'])('prints exactly %j', async (body) => {
     reply = () => ({ status: 200, body })
     expect(await cli('get', 'b', 'k', '--value', '--quiet')).toEqual({ status: 0, stdout: body, stderr: '' })
@@ -140,17 +137,19 @@ describe('get --value', () => {
 
   it('adds no line end on a terminal, but escapes control characters and fails for binary data', async () => {
     reply = () => ({ status: 200, body: 'tea\x1b[2J' })
-    expect(await onTerminal()).toMatchObject({ status: 0, stdout: 'tea\\u001b[2J' })
+    expect(await onTerminal('--value')).toMatchObject({ status: 0, stdout: 'tea\\u001b[2J' })
     reply = () => ({ status: 200, body: Buffer.from([0xff]) })
-    expect(await onTerminal()).toEqual({ status: 1, stdout: '', stderr: saying('the value is binary') })
+    expect(await onTerminal('--value')).toEqual({ status: 1, stdout: '', stderr: saying('the value is binary') })
   })
 })
 
 describe('put', () => {
-  it('warns if a forgotten argument makes it store an empty value', async () => {
+  it('stores an empty value only if that is asked for', async () => {
     reply = () => ({ status: 201, headers: { 'quorate-receipt': RECEIPT } })
-    expect((await cli('put', 'foo', 'bar')).stderr).toMatch(/key "bar" in bucket "foo" gets an empty value/)
-    for (const value of ['', '-']) expect((await cli('put', 'foo', 'bar', value)).stderr).not.toContain('empty')
+    expect(await cli('put', 'foo', 'bar')).toMatchObject({ status: 2, stderr: saying('no value for key "bar"') })
+    expect(node.seen).toEqual([])
+    for (const value of ['', '-']) expect((await cli('put', 'foo', 'bar', value)).status).toBe(0)
+    expect(node.seen.map(({ body }) => body.length)).toEqual([0, 0])
   })
 
   it('sends an argument as text, with every flag as its header', async () => {

@@ -144,11 +144,12 @@ test('a pipe gets values unchanged; a terminal gets their lines, and no binary d
   })
 })
 
-test('a pipe gets keys unchanged, except those that would be read as two', async () => {
+test('a pipe gets keys unchanged, and none that would be read as two', async () => {
   node = await fakeNode(() => ({ status: 200, body: { keys: ['a\u001b', 'b\nc', '"d"'] } }))
   expect(await runCli(['keys', 'b', '--url', node.url])).toMatchObject({
-    stdout: 'a\u001b\n"b\\nc"\n"d"\n',
-    stderr: saying('printed as JSON strings'),
+    status: 1,
+    stdout: '',
+    stderr: saying('"b\\nc" contains the separator'),
   })
   expect((await runCli(['keys', 'b', '--null', '--url', node.url])).stdout).toBe('a\u001b\0b\nc\0"d"\0')
   expect((await runCli(['keys', 'b', '--url', node.url], { terminal: true })).stdout).toBe(

@@ -1,4 +1,4 @@
-// `quorate get`: writes a value's bytes to stdout, or lists the siblings if the key has several.
+// `quorate get`: writes a value's bytes to stdout, or lists the siblings on a terminal if the key has several.
 
 import { isUtf8 } from 'node:buffer'
 import type { Command } from 'commander'
@@ -6,7 +6,7 @@ import { decodeHeader } from '../../../clients/client/transport/http.ts'
 import { type Answer, jsonBody } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { listAt, textAt, jsonObject, objectsAt, type JsonObject } from '../../command/json-object.ts'
-import { quote } from '../../command/text.ts'
+import { escapeText, quote } from '../../command/text.ts'
 import { print, printJson, printRaw, printValue, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
 import { formatSize, printTable } from '../terminal/display.ts'
 import { context } from '../arguments/flag-values.ts'
@@ -25,13 +25,14 @@ export function register(command: Command, io: CommandIo): void {
   addKeyFlags(command)
     .option('--context <context>', 'the response must reflect the writes that this causal context covers', context)
     .option('--sibling <version>', 'print only the sibling with this version')
-    .option('--value', 'print the bytes of exactly one value, and fail if the key has siblings')
+    .option('--value', 'print exactly one value, and fail for siblings, on a terminal as in a pipe')
     .action(async (_bucket: string, _key: string, flags: GetFlags) => {
       if (flags.value && nodeFlags(command).json)
         throw new UsageError('--value prints the stored bytes and --json describes them; give only one of the two')
       if (flags.w !== undefined) warn(io, '--w has no effect on a read; --r sets the replicas that a read waits for')
       const { answer, json } = await askKey(command, io, { method: 'GET', query: { sibling: flags.sibling } })
-      if (flags.value) await showOnlyValue(io, answer, flags)
+      // A script that gets a table would take it for the value.
+      if (flags.value || (!json && !io.stdout.isTTY)) await showOnlyValue(io, answer, flags)
       else if (answer.status === 300) await showSiblings(io, answer, flags, json)
       else await showValue(io, answer, flags, json)
     })
@@ -42,9 +43,9 @@ async function showOnlyValue(io: CommandIo, answer: Answer, flags: GetFlags): Pr
   // The metadata comes first, because on a terminal it would continue the value's last line.
   printAnswer(io, answer, flags)
   if (answer.status === 300) {
-    const count = listAt(jsonObject(jsonBody(answer)), 'siblings').length
+    const versions = objectsAt(jsonObject(jsonBody(answer)), 'siblings').map((one) => textAt(one, 'version') ?? '')
     throw new CommandError(
-      `the key has ${count} siblings (${UNMERGED}), but --value prints exactly one value; list them without --value, and choose one with --sibling <version>`,
+      `the key has ${versions.length} siblings (${UNMERGED}) instead of one value; --json prints all, and --sibling <version> one of ${escapeText(versions.join(', '))}`,
     )
   }
   if (!io.stdout.isTTY) return printRaw(io, answer.body)
@@ -72,10 +73,8 @@ async function showSiblings(io: CommandIo, answer: Answer, flags: GetFlags, json
   ])
   await printTable(io, [...ids, 'content type', 'last modified', 'value'], rows)
   printAnswer(io, answer, flags)
-  // A script that expects a value gets a table, so even `--quiet` says so.
-  const notice = `${siblings.length} siblings: ${UNMERGED}. "--sibling <version>" prints one`
-  if (flags.quiet) return printStatus(io, `${notice}.`)
-  printStatus(io, `${notice};`)
+  if (flags.quiet) return
+  printStatus(io, `${siblings.length} siblings: ${UNMERGED}. "--sibling <version>" prints one;`)
   printStatus(io, 'a put with --context (above) replaces all of them.')
 }
 

@@ -94,16 +94,11 @@ async function valueOf(
   if (argument !== undefined && argument !== '-') {
     return { bytes: Buffer.from(argument), contentType: flags.contentType ?? TEXT }
   }
-  if (io.stdin.isTTY && argument === undefined) {
-    throw new UsageError(
-      `no value for key ${quote(key)} in bucket ${quote(bucket)}: use "quorate put <bucket> <key> <value>", --file, or standard input`,
-    )
-  }
-  const bytes = await buffer(io.stdin)
+  const bytes = io.stdin.isTTY && argument === undefined ? Buffer.alloc(0) : await buffer(io.stdin)
+  // Neither a value nor input is what an unset shell variable leaves.
   if (bytes.length === 0 && argument === undefined)
-    warn(
-      io,
-      `standard input is empty, so key ${quote(key)} in bucket ${quote(bucket)} gets an empty value; the usage is "quorate put <bucket> <key> <value>"`,
+    throw new UsageError(
+      `no value for key ${quote(key)} in bucket ${quote(bucket)}: use "quorate put <bucket> <key> <value>", --file, or standard input; '' stores an empty value`,
     )
   return { bytes, contentType: flags.contentType ?? BINARY }
 }
@@ -112,6 +107,7 @@ function collectMeta(text: string, before: readonly MetaEntry[] = []): MetaEntry
   const [, name, value = ''] = /^([\w-]+)=(.*)$/s.exec(text) ?? []
   if (name === undefined)
     throw new InvalidArgumentError('Expected name=value, with a name of ASCII letters, digits, "-" and "_".')
+  if (/^[ \t]|[ \t]$/.test(value)) throw new InvalidArgumentError('HTTP cannot carry white space around the value.')
   return [...before, [name.toLowerCase(), headerText(value)]]
 }
 
@@ -120,7 +116,6 @@ function metaHeaders(entries: readonly MetaEntry[], io: CommandIo): Record<strin
   for (const [name, value] of entries) {
     const header = `quorate-meta-${name}`
     if (headers.has(header)) warn(io, `--meta ${name} is given more than once; only the last value is stored`)
-    if (/^[ \t]|[ \t]$/.test(value)) warn(io, `--meta ${name}: HTTP drops the white space around the value`)
     headers.set(header, value)
   }
   return Object.fromEntries(headers)
