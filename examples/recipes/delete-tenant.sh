@@ -13,7 +13,7 @@ quorate delete invoices --prefix acme: --dry-run --quiet
 #> would delete 2 keys with the prefix "acme:" in the bucket "invoices"
 
 # Stop the tenant's writers, because a key that is written meanwhile may stay. Then delete the keys. Without `--yes`,
-# the command asks first if stdin is a terminal:
+# the command asks first:
 quorate delete invoices --prefix acme: --yes --quiet --json
 curl -s $invoices
 #> {"bucket":"invoices","prefix":"acme:","deleted":2,"dryRun":false,"warnings":[]}

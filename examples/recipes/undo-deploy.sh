@@ -28,7 +28,7 @@ quorate restore before.backup --bucket tariffs --prefix eu/ --overwrite --prune 
 #>   0 unchanged
 #>   0 expired, 0 would fail
 
-# Then do it. Without `--yes`, the command asks first if stdin is a terminal. If it is interrupted, run it again.
+# Then do it. Without `--yes`, the command asks first. If it is interrupted, run it again.
 quorate restore before.backup --bucket tariffs --prefix eu/ --overwrite --prune --yes --quiet
 curl -s -w '\n' $tariffs/eu%2Ftea $tariffs/us%2Ftea
 #> …

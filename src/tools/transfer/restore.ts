@@ -77,7 +77,7 @@ async function restoreAndPrune(run: Run, planned: readonly Target[]): Promise<vo
   const pruner = new Pruner(run, planned, setFile, listFile)
   const deletes = await pruner.plan()
   const { agrees } = run.env
-  if (agrees !== null && !run.options.dryRun) {
+  if (agrees !== null) {
     const question = await questionOf(run, planned, deletes)
     if (question !== null && !(await agrees(question))) throw new CommandError('nothing was restored or deleted')
   }

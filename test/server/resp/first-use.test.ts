@@ -45,7 +45,7 @@ test('after reads, database 0 can still be configured, deleted and restored into
   await configure(cluster, 'redis-0', { preset: 'cache', n: 2 })
   await client.send('SET', 'k', 'saved')
   await cli('backup', file)
-  await cli('bucket', 'redis-0', '--delete')
+  await cli('bucket', 'redis-0', '--delete', '--yes')
   expect(await client.send('GET', 'k')).toBe('$-1')
   expect(await json(cluster, 'buckets/redis-0')).toMatchObject({ conflict: 'atomic', n: 3 })
   expect(await cli('restore', file)).toMatchObject({ status: 0 })

@@ -119,7 +119,7 @@ test('a running member is replaced, and its replacement retired', async () => {
   await cluster.startNodes([newcomer])
   await expectHealthy([...staying, newcomer])
   newcomer.mayEnd()
-  const refused = await cli(`cluster remove ${newcomer.name}`)
+  const refused = await cli(`cluster remove ${newcomer.name} --yes`)
   expect(refused).toMatchObject({ status: 1, stderr: saying(`run "quorate cluster leave ${newcomer.name}"`) })
   expect(refused.stderr).not.toContain('--force')
   await succeed(`cluster leave ${newcomer.name} --wait`)

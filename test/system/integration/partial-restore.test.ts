@@ -40,7 +40,7 @@ test('a second run finishes a prune that was killed', { timeout: WITHIN_MS }, as
   expect(imported.status, imported.stderr).toBe(0)
   await cluster.node(2).kill()
 
-  const restore = ['restore', file, ...where, '--prefix', 't/', '--overwrite', '--prune']
+  const restore = ['restore', file, ...where, '--prefix', 't/', '--overwrite', '--prune', '--yes']
   using first = spawn(process.execPath, [MAIN, ...restore, '--concurrency', '1'], { stdio: 'ignore' })
   const exited = once(first, 'exit')
   await until('the prune has begun', async () => (await size()) < ADDED, WITHIN_MS)

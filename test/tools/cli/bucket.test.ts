@@ -12,7 +12,9 @@ test('a bucket is deleted only after a question on a terminal', async () => {
     [[], true, 'y\n', { status: 0, asked: true, deleted: true }],
     [[], true, '\n', { status: 1, asked: true, deleted: false }],
     [['--yes'], true, '', { status: 0, asked: false, deleted: true }],
-    [[], false, '', { status: 0, asked: false, deleted: true }],
+    [['--yes'], false, '', { status: 0, asked: false, deleted: true }],
+    [[], false, 'n\n', { status: 2, asked: false, deleted: false }],
+    [[], false, 'y\n', { status: 2, asked: false, deleted: false }],
     [['n=2'], false, '', { status: 2, asked: false, deleted: false }],
     [['--preset', 'cache'], false, '', { status: 2, asked: false, deleted: false }],
   ] as const) {
@@ -32,7 +34,7 @@ test('--clear drops the keys after the same question, and does not go with --del
   expect((await runCli(words, { terminal: true, stdin: '\n' })).status).toBe(1)
   for (const more of ['--delete', 'n=2']) expect((await runCli([...words, more])).status).toBe(2)
   expect(node.seen).toEqual([])
-  expect(JSON.parse((await runCli([...words, '--json'])).stdout)).toEqual({
+  expect(JSON.parse((await runCli([...words, '--json', '--yes'])).stdout)).toEqual({
     bucket: 'a/b',
     cleared: true,
     warnings: [],

@@ -363,7 +363,8 @@ test('remove asks on a terminal before it drops a reachable member, and only war
     [['up', '--force'], true, '', { status: 1, asked: true, warned: true, removed: false }],
     [['far'], true, 'no\n', { status: 1, asked: true, warned: true, removed: false }],
     [['up', '--yes'], true, '', { status: 0, asked: false, warned: true, removed: true }],
-    [['up'], false, '', { status: 0, asked: false, warned: true, removed: true }],
+    [['up'], false, '', { status: 2, asked: false, warned: true, removed: false }],
+    [['down'], false, '', { status: 0, asked: false, warned: false, removed: true }],
     [['down'], true, '', { status: 0, asked: false, warned: false, removed: true }],
   ] as const) {
     const { status, stderr } = await runCli(['cluster', 'remove', ...words, '--url', node.url], { terminal, stdin })

@@ -20,7 +20,7 @@ async function begin() {
 test('a dry run counts what the real run deletes', async () => {
   const { remove, left } = await begin()
   expect(await remove('b --prefix t: --dry-run')).toMatchObject({ status: 0, stdout: saying('would delete 2 keys') })
-  const { stdout } = await remove('b --prefix t: --json')
+  const { stdout } = await remove('b --prefix t: --json --yes')
   expect(JSON.parse(stdout)).toEqual({ bucket: 'b', prefix: 't:', deleted: 2, dryRun: false, warnings: [] })
   expect(await left()).toEqual(['false', 't'])
 })
@@ -42,7 +42,7 @@ test('a prefix that matches nothing is a success, with a warning if the bucket i
   }))
   onTestFinished(() => node.close())
   for (const [bucket, warnings] of Object.entries({ invoices: [], invoces: [saying('did you mean "invoices"?')] })) {
-    const { status, stdout } = await runCli(['delete', bucket, '--prefix', 'a', '--json', '--url', node.url])
+    const { status, stdout } = await runCli(['delete', bucket, '--prefix', 'a', '--json', '--yes', '--url', node.url])
     expect([status, JSON.parse(stdout)]).toMatchObject([0, { deleted: 0, warnings }])
   }
 })
@@ -65,9 +65,27 @@ test('several keys are deleted, and the value of a switch is not one of them', a
   expect(await left()).toEqual(['false'])
 })
 
+test('a delete says if it leaves a value that its context has not seen', async () => {
+  const { port } = await serve()
+  const env = { QUORATE_URL: `127.0.0.1:${port}`, QUORATE_TOKEN: 'admin' }
+  const cli = (line: string) => runCli(line.split(' '), { env })
+  const put = async (line: string): Promise<string> => JSON.parse((await cli(`put ${line} --json`)).stdout).context
+  const leaves = { status: 0, stderr: saying('keeps a newer value') }
+
+  const replaced = await put('b replaced old')
+  const latest = await put('b replaced new --context latest')
+  expect(await cli(`delete b replaced --context ${replaced}`)).toMatchObject(leaves)
+  expect((await cli(`delete b replaced --context ${latest}`)).stderr).not.toContain('newer')
+
+  const first = await put('b siblings first')
+  await put('b siblings second')
+  expect(await cli(`delete b siblings --quiet --context ${first}`)).toMatchObject(leaves)
+  expect((await cli('get b siblings')).stdout).toBe('second')
+})
+
 test('an unclear command line deletes nothing', async () => {
   const { remove, left } = await begin()
-  const withPrefix = ['', '--yes', 't t:1', 't --prefix f', 't --if-match x'].map((rest) => `b --prefix ${rest}`)
+  const withPrefix = ['', 't', '--yes', 't t:1', 't --prefix f', 't --if-match x'].map((rest) => `b --prefix ${rest}`)
   for (const line of ['b', 'b t ', 'b t --dry-run', 'b t t:1 --if-match x', 'b t t:1 --sloppy false', ...withPrefix])
     expect((await remove(line)).status, line).toBe(2)
   expect(await left()).toEqual(KEYS)
@@ -82,7 +100,7 @@ test.each([
     url.includes('next') ? refusal : { status: 200, body: { deleted: 7, cursor: 'next' } },
   )
   onTestFinished(() => node.close())
-  const { stdout, ...ran } = await runCli(['delete', 'b', ...words, '--json', '--url', node.url])
+  const { stdout, ...ran } = await runCli(['delete', 'b', ...words, '--yes', '--json', '--url', node.url])
   expect(ran).toEqual({ status: 4, stderr: saying(message) })
   expect(JSON.parse(stdout)).toMatchObject({ code: 'quorum-not-met', deleted })
 })

@@ -10,7 +10,7 @@ import { WITHIN_MS } from './started-node.ts'
 test.runIf(process.platform === 'linux').for([
   { redirection: '>/dev/null 2>&1', answer: 'n', asks: true, requests: 0 },
   { redirection: '2>&1 | cat', answer: 'y', asks: true, requests: 1 },
-  { redirection: '</dev/null', answer: 'n', asks: false, requests: 1 },
+  { redirection: '</dev/null', answer: 'n', asks: false, requests: 0 },
 ])(
   'only stdin decides whether it asks: $redirection',
   { timeout: WITHIN_MS },

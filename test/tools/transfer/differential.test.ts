@@ -171,7 +171,7 @@ describe('a differential backup', { timeout: 60_000 }, () => {
     expect(ran.status, ran.stderr).toBe(status)
     expect(await merged()).toBe(expected)
     expect(await verified()).toMatchObject(caveats)
-    const pruned = await cli('restore @diff --base @full --bucket b --overwrite --prune')
+    const pruned = await cli('restore @diff --base @full --bucket b --overwrite --prune --yes')
     expect(pruned).toMatchObject({ status: 1, stderr: saying('--prune could delete') })
   })
 
@@ -261,7 +261,7 @@ describe('the base', () => {
     alter('full', (bytes) => gunzipSync(bytes))
     const restore = 'restore @diff --base @full --unverified'
     expect(JSON.parse((await cli(`${restore} --verify --json`)).stdout)).toMatchObject({ keys: 8, unverified: true })
-    expect(await cli(`${restore} --bucket b --overwrite --prune`)).toMatchObject({
+    expect(await cli(`${restore} --bucket b --overwrite --prune --yes`)).toMatchObject({
       status: 1,
       stderr: saying('--prune'),
     })

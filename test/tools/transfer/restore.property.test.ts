@@ -90,7 +90,12 @@ function cases(mode: string, contents: readonly object[]) {
     rows: fc.array(row, { maxLength: 40, size: 'max' }),
     hasPrefix: fc.boolean(),
     into: fc.constantFrom('itself', 'itself', 'existing', 'missing'),
-    policy: fc.constantFrom<string[]>([], ['--overwrite'], ['--overwrite', '--prune'], ['--overwrite', '--prune']),
+    policy: fc.constantFrom<string[]>(
+      [],
+      ['--overwrite'],
+      ['--overwrite', '--prune', '-y'],
+      ['--overwrite', '--prune', '-y'],
+    ),
     concurrency: fc.constantFrom(5, 1024),
   })
 }

@@ -68,7 +68,8 @@ async function stored(name = bucket): Promise<Record<string, string>> {
 }
 
 function restore(flags: string, options?: RunOptions, at = url): Promise<Ran> {
-  return runCli(['restore', file, '--url', at, '--bucket', bucket, ...flags.split(' ')], options)
+  const consent = options?.terminal === undefined ? ['--yes'] : []
+  return runCli(['restore', file, '--url', at, '--bucket', bucket, ...consent, ...flags.split(' ')], options)
 }
 
 /** Prunes on a terminal, and agrees once `meanwhile` has run. */
@@ -97,7 +98,7 @@ test.each([
   ['--prune --bucket b', 'needs --bucket and --overwrite'],
   ['--verify --dry-run', 'only checks the file'],
 ])('%j is a usage error', async (flags, message) => {
-  const ran = await runCli(['restore', file, '--url', url, ...flags.split(' ')])
+  const ran = await runCli(['restore', file, '--yes', '--url', url, ...flags.split(' ')])
   expect(ran).toMatchObject({ status: 2, stderr: saying(message) })
 })
 
@@ -181,6 +182,12 @@ test('a prune asks before it changes anything, and says if the backup is of anot
   save({ header: { clusterId: node.clusterId ?? '' } })
   expect((await restore(`${PRUNE} --yes`, { terminal: true })).stderr).not.toMatch(/another cluster|Replace/)
   expect(await stored()).toEqual(RESTORED)
+})
+
+test('without a terminal a prune needs --yes, and a dry run does not', async () => {
+  expect(await restore(PRUNE, { terminal: false, stdin: 'y\n' })).toMatchObject({ status: 2, stderr: saying('--yes') })
+  expect((await restore(`${PRUNE} --dry-run`, { terminal: false })).status).toBe(0)
+  expect(await stored()).toEqual(HELD)
 })
 
 test('a prune asks if it only replaces values, with the date of the backup, and not if it only adds', async () => {

@@ -22,7 +22,7 @@ import {
   suggestPropertiesForOptions,
 } from '../arguments/bucket-properties.ts'
 import { printExactJson, printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
-import { confirm, isInteractive } from '../terminal/confirm.ts'
+import { askerOf } from '../terminal/confirm.ts'
 import { printFacts, printTable, type Cell } from '../terminal/display.ts'
 import { collectOffering, oneOf } from '../arguments/flag-values.ts'
 import type { NodeClient } from '../connection/node-client.ts'
@@ -55,7 +55,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--delete', 'delete the bucket with all its keys and settings')
     .option('--clear', 'drop all keys of the bucket and keep its settings')
     .option('--without-absent', 'delete or clear although members are unreachable, if every key has a quorum')
-    .option('-y, --yes', 'do not ask before deleting or clearing')
+    .option('-y, --yes', 'delete or clear without asking, as a script must')
     .addHelpText('after', MODES_HELP)
     .action(async (bucket: string | undefined, given: readonly string[], flags: BucketFlags) => {
       const { preset, all = false } = flags
@@ -125,8 +125,8 @@ async function dropKeys(
     kind === 'delete'
       ? [`the bucket ${quote(bucket)} and all its keys`, 'deleted']
       : [`all keys of the bucket ${quote(bucket)}`, 'cleared']
-  const question = `Delete ${what}? This cannot be undone.`
-  if (!yes && isInteractive(io) && !(await confirm(io, question)))
+  const agrees = askerOf(io, yes)
+  if (agrees && !(await agrees(`Delete ${what}? This cannot be undone.`)))
     throw new CommandError(`the bucket ${quote(bucket)} was not ${done}`)
   const query = withoutAbsent ? '?withoutAbsent=true' : ''
   const answer = await (kind === 'delete'

@@ -9,7 +9,7 @@ import { unquote } from '../../../support/config/units.ts'
 import type { Goal } from '../admin/change-goal.ts'
 import { noticesOf, printNotices } from '../admin/findings.ts'
 import { printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
-import { confirm, isInteractive } from '../terminal/confirm.ts'
+import { askerOf } from '../terminal/confirm.ts'
 import { formatAge, printTable, type Cell } from '../terminal/display.ts'
 import { findMember, isReachable } from '../admin/members.ts'
 import { askedIn, locateMembers, nameOf, readCluster, warnOfSiblings } from '../admin/named-members.ts'
@@ -84,7 +84,7 @@ export function register(command: Command, io: CommandIo): void {
     .argument('<member...>')
     .option('--force', FORCE)
     .option('--wait', WAIT)
-    .option('-y, --yes', 'do not ask before removing a member that is still reachable')
+    .option('-y, --yes', 'remove a reachable member without asking, as a script must')
     .action(
       (named: readonly string[], { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
         withMembers(remove, io, named, async (context) => {
@@ -184,7 +184,8 @@ async function confirmRemoval(
     ? `undoes its join${force ? forced : ''}`
     : `drops its replicas without a handover; "quorate cluster leave ${name}" hands them over first`
   warn(io, `${name} is reachable, and "remove" ${effect}`)
-  if (yes || !isInteractive(io) || (await confirm(io, `Remove ${name} anyway?`))) return
+  const agrees = askerOf(io, yes)
+  if (agrees === null || (await agrees(`Remove ${name} anyway?`))) return
   throw new CommandError(`${escapeText(name)} was not removed`)
 }
 

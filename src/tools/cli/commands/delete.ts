@@ -8,7 +8,7 @@ import { expectSuccess, receiptOf } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { jsonObject } from '../../command/json-object.ts'
 import { counted, quote } from '../../command/text.ts'
-import { printJson, printLabelled, printStatus, type CommandIo } from '../terminal/command-io.ts'
+import { printJson, printLabelled, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
 import { context, entityTag } from '../arguments/flag-values.ts'
 import { addKeyFlags, askKey, type KeyFlags, keyHeaders } from '../keys/key-command.ts'
 import { answerFacts, printAnswer } from '../keys/key-report.ts'
@@ -23,7 +23,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--if-match <etag>', 'delete only if the key has this ETag', entityTag)
     .option('--prefix <text>', 'delete all keys that begin with this; no wildcards, not repeatable', onePrefix)
     .option('--dry-run', 'with --prefix: only count the keys')
-    .option('-y, --yes', 'do not ask before deleting by prefix')
+    .option('-y, --yes', 'delete by prefix without asking, as a script must')
     .action(async (bucket: string, keys: readonly string[]) => {
       const flags = command.optsWithGlobals<PrefixFlags>()
       checkSelection(keys, flags)
@@ -33,9 +33,22 @@ export function register(command: Command, io: CommandIo): void {
       }
       if (keys.length > 1) return deleteSeveral(bucket, [...new Set(keys)], flags, io)
       const { answer, json } = await askKey(command, io, { method: 'DELETE' })
+      const hasNewerValue = flags.context !== undefined && (await hasValue(kvPath(bucket, keys[0] ?? ''), flags, io))
+      if (hasNewerValue)
+        warn(io, 'the key keeps a newer value than --context has seen; leave out --context to delete it')
       if (json) await printJson(io, answerFacts(answer))
-      else if (!flags.quiet && receiptOf(answer)?.['superseded'] === 0) printStatus(io, 'nothing was there')
+      else if (!flags.quiet && !hasNewerValue && receiptOf(answer)?.['superseded'] === 0)
+        printStatus(
+          io,
+          flags.context === undefined ? 'nothing was there' : 'no value that --context has seen was there',
+        )
     })
+}
+
+/** Reads the key, because the answer to a delete does not say what remains. False if the token may not read. */
+async function hasValue(path: string, flags: KeyFlags, io: CommandIo): Promise<boolean> {
+  const { status } = await withNode(flags, io, (node) => node.ask('HEAD', path))
+  return status < 400
 }
 
 /** Parses `--prefix`. An empty prefix is refused, because it may come from an unset shell variable. */

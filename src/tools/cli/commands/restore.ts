@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import type { CommandIo } from '../terminal/command-io.ts'
-import { confirm, isInteractive } from '../terminal/confirm.ts'
+import { askerOf } from '../terminal/confirm.ts'
 import { collect } from '../arguments/flag-values.ts'
 import { addNodeFlags } from '../connection/node-command.ts'
 import { addWriteFlags, environmentOf } from '../transfers/transfer-command.ts'
@@ -22,7 +22,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--overwrite', "replace other values and settings by the backup's (default: keep them)")
     .option('--keep-settings', 'configure no bucket, and restore into the buckets as they are')
     .option('--prune', 'then delete the keys that the backup lacks; needs --bucket and --overwrite')
-    .option('-y, --yes', 'do not ask before pruning')
+    .option('-y, --yes', 'prune without asking, as a script must')
     .option('--dry-run', 'change nothing, and show which keys would be added, replaced, kept and deleted')
     .addHelpText(
       'after',
@@ -30,9 +30,9 @@ export function register(command: Command, io: CommandIo): void {
 With --prefix or --into, a bucket that exists keeps its settings.
 To resume an interrupted restore, run it again: stored keys are not written twice.`,
     )
-  addWriteFlags(command).action(async (file: string, { yes }: { yes?: boolean }) => {
+  addWriteFlags(command).action(async (file: string, flags: { yes?: true; prune?: true; dryRun?: true }) => {
     const { runRestore } = await import('../../transfer/restore.ts')
-    const agrees = yes || !isInteractive(io) ? null : (question: string) => confirm(io, question)
+    const agrees = flags.prune && !flags.dryRun ? askerOf(io, flags.yes) : null
     await runRestore(file, command.optsWithGlobals(), { ...environmentOf(command, io), agrees })
   })
 }

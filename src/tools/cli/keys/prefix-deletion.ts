@@ -13,7 +13,7 @@ import { flagAt, jsonObject, objectsAt, parseJson, textAt } from '../../command/
 import { nearest } from '../../../support/config/nearest.ts'
 import { counted, quote } from '../../command/text.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../terminal/command-io.ts'
-import { confirm, isInteractive } from '../terminal/confirm.ts'
+import { askerOf } from '../terminal/confirm.ts'
 import { onSignals } from '../processes/guarded-command.ts'
 import type { KeyFlags } from './key-command.ts'
 import { LOOKUP_TIMEOUT_MS } from '../connection/node-client.ts'
@@ -31,14 +31,15 @@ export interface PrefixFlags extends KeyFlags {
 
 export async function deletePrefix(name: string, prefix: string, flags: PrefixFlags, io: CommandIo): Promise<void> {
   const { dryRun = false, yes, json, quiet } = flags
+  const agrees = dryRun ? null : askerOf(io, yes)
   await using cluster = await clientFor(name, flags, io)
   const bucket = cluster.client.bucket(name)
   const keys = (count: number): string =>
     `${counted(count, 'key')} with the prefix ${quote(prefix)} in the bucket ${quote(name)}`
   let expected: number | null = null
-  if (!dryRun && !yes && isInteractive(io)) {
+  if (agrees) {
     expected = await runPages(bucket, prefix, { ...flags, dryRun: true }, io, null)
-    if (expected > 0 && !(await confirm(io, `Delete ${keys(expected)}? This cannot be undone.`)))
+    if (expected > 0 && !(await agrees(`Delete ${keys(expected)}? This cannot be undone.`)))
       throw new CommandError('nothing was deleted')
   }
   // The count omits a cache's negative entries. So a cache's deletion runs even if the count is 0, without a question.
@@ -91,7 +92,10 @@ async function runPages(
   const { signal } = interrupted
   const stopListening = onSignals(io, (name) => interrupted.abort(name))
   try {
-    return await bucket.deletePrefix(prefix, { r, w, timeout, dryRun, signal, onProgress, onHintsPending })
+    const deleted = await bucket.deletePrefix(prefix, { r, w, timeout, dryRun, signal, onProgress, onHintsPending })
+    if (dryRun || !hintsPending) return deleted
+    const detail = `deleted ${counted(deleted, 'key')}, but ${hintsWarning(bucket.name, 'keys with the prefix may come back')}`
+    throw new CommandError(detail, EXIT.quorumNotMet, json ? { detail, deleted, hintsPending } : undefined)
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     const { code, message, problem, outcome, deleted = 0 } = error
@@ -101,7 +105,6 @@ async function runPages(
   } finally {
     stopListening()
     progress.stop()
-    if (hintsPending) warn(io, hintsWarning(bucket.name, 'keys with the prefix may come back'))
   }
 }
 
