@@ -13,7 +13,7 @@ import type { Connection } from './connection.ts'
 import { whyNotOfType } from './data-types.ts'
 import type { Environment } from './environment.ts'
 import type { Input, InputItem, InputSummary } from './import-input.ts'
-import { InputWarnings } from './input-warnings.ts'
+import { InputChecks } from './input-checks.ts'
 import { BrokenInput } from './input/item.ts'
 import { lookUpTarget, policyFor } from './new-bucket.ts'
 import { Tally } from './summary.ts'
@@ -71,7 +71,7 @@ class DryRun {
   readonly #bucketName: string | null
   readonly #env: Environment
   readonly #tally: Tally
-  readonly #warnings: InputWarnings
+  readonly #checks: InputChecks
   readonly #firstKeys: string[] = []
   #items = 0
   #bytes = 0
@@ -81,16 +81,16 @@ class DryRun {
     this.#bucketName = options.bucket ?? null
     this.#env = env
     this.#tally = new Tally(env, options.failuresMax)
-    this.#warnings = new InputWarnings(target.bucket, options.overwrite === true, env.warn)
+    this.#checks = new InputChecks(target.bucket, options.overwrite === true, env.warn)
   }
 
   async run(input: Input): Promise<void> {
     const progress = await this.#env.startProgress()
     let broken: string | null = null
     try {
-      for await (const item of input.items(this.#warnings.notify)) {
+      for await (const item of input.items(this.#checks.notify)) {
         this.#items++
-        this.#check(item)
+        this.#check(this.#checks.checked(item))
         progress.update(input.fraction?.() ?? null, `${this.#items} read`)
         if (this.#tally.mustStop) break
       }
@@ -111,7 +111,6 @@ class DryRun {
   #check(item: InputItem): void {
     if (item.type === 'bad') return this.#tally.add({ type: 'failed', reason: item.reason }, () => item.label)
     const { key } = item.record
-    if (item.line !== undefined) this.#warnings.inspect(item.record, item.line)
     const values = wantedValues(item.record.values, this.#target.bucket?.hasSiblings ?? true)
     const outcome = expectedOutcome(values, this.#target)
     this.#tally.add(outcome, () => `${item.label}, key ${quote(key)}`)
@@ -122,11 +121,11 @@ class DryRun {
 
   async #summarize(complete: boolean, ofInput: Partial<InputSummary>): Promise<void> {
     const { stored: keys, expired, failed, reasons } = this.#tally
-    const { duplicates } = this.#warnings
+    const { duplicates } = this.#checks
     const bucket = this.#bucketName
     const firstKeys = this.#firstKeys
     if (this.#items === 0 && complete) this.#env.warn('the input holds no items')
-    this.#warnings.finish()
+    this.#checks.finish()
     const into = bucket === null ? '' : ` into ${escapeText(bucket)}`
     const lines = [
       `${keys} of ${counted(this.#items, 'item')} with ${counted(this.#bytes, 'byte')} would be imported${into}; nothing was written`,

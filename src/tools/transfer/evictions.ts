@@ -1,11 +1,40 @@
-// Warns if a cache has not kept what an import or a restore has stored. Every write succeeds, so only a count shows it.
+// Finds out if a cache has not kept what an import or a restore has stored. Every write succeeds, so only a count shows it.
 
+import type { ExportRecord } from '../../support/export-record.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { counted, quote } from '../command/text.ts'
 import { listPage, PAGE_KEYS_MAX } from './bucket-reader.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
+
+const DAY_SECONDS = 86_400
+
+/** Counts the keys that an import writes to a cache by when they expire, so that an expiry is not taken for an eviction. */
+export class Expiries {
+  readonly #startedAt = Date.now() / 1000
+  readonly #ttlSeconds: number
+  /** The keys that expire in each second after the start. All those after a day share one entry. */
+  readonly #counts = new Map<number, number>()
+
+  constructor(bucket: Bucket, ttl: string | undefined) {
+    this.#ttlSeconds = Number(ttl ?? bucket.settings['ttlSeconds']) || Infinity
+  }
+
+  add({ values }: ExportRecord): void {
+    const now = Date.now() / 1000
+    const ownMs = values.at(-1)?.expiresAtMs
+    const at = typeof ownMs === 'number' ? ownMs / 1000 : now + this.#ttlSeconds
+    const second = Math.min(Math.floor(at - this.#startedAt), DAY_SECONDS)
+    if (at > now) this.#counts.set(second, (this.#counts.get(second) ?? 0) + 1)
+  }
+
+  /** The keys that may be gone by the end of a listing, which takes no longer than the import, plus five seconds. */
+  get due(): number {
+    const end = 2 * (Date.now() / 1000 - this.#startedAt) + 5
+    return [...this.#counts].reduce((sum, [second, count]) => sum + (second <= end ? count : 0), 0)
+  }
+}
 
 /**
  * `stored` is the number of distinct keys that were stored. The listing stops at that number, so a small job never

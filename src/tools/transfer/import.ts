@@ -8,18 +8,18 @@ import { CommandError, UsageError } from '../command/exit-status.ts'
 import { unreadableFile } from '../command/file-errors.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
 import { messageOf } from '../../errors.ts'
-import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
+import { BucketWriter, type Outcome, type WriterOptions } from './bucket-writer.ts'
 import type { Bucket } from './buckets.ts'
 import { type Connection, ReplacedError } from './connection.ts'
 import { dryRunOfFile } from './dry-run.ts'
 import type { Environment } from './environment.ts'
-import { warnOfEvictions } from './evictions.ts'
+import { Expiries, warnOfEvictions } from './evictions.ts'
 import type { Input } from './import-input.ts'
-import { InputWarnings } from './input-warnings.ts'
+import { InputChecks } from './input-checks.ts'
 import { toUtf8 } from './input/decoding.ts'
-import { type Header, headerSummary } from './input/header-messages.ts'
 import { BrokenInput } from './input/item.ts'
 import { type InputOptions, readRecords } from './input/read-records.ts'
+import type { Header } from './input/table-layout.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
 import { lookUpTarget } from './new-bucket.ts'
 import { isStandardInput } from './source.ts'
@@ -28,6 +28,7 @@ import { oncePerTurn, Stopwatch, Tally } from './summary.ts'
 export interface WriteOptions extends Pick<WriterOptions, 'concurrency' | 'w'> {
   readonly ttl?: string
   readonly overwrite?: boolean
+  readonly keyPosition?: boolean
   readonly failuresMax: number
   readonly run?: string
 }
@@ -47,8 +48,13 @@ export interface ImportEnvironment extends Environment {
 /** How long an interrupted import waits for the writes in flight. */
 const INTERRUPT_GRACE_MS = 3000
 
+const POSITION_IS_TAKEN: Outcome = {
+  type: 'failed',
+  reason: 'its position has another value or expiry in the bucket; use another bucket, or replace it with --overwrite',
+}
+
 export async function runImport(file: string, options: ImportOptions, env: ImportEnvironment): Promise<void> {
-  const input = { ...options, name: file, rule: keyRule(options, env) }
+  const input = { ...options, name: file, rule: keyRule(options) }
   const isPiped = await isStandardInput(file)
   const source = isPiped ? { chunks: env.input, bytes: 0 } : open(file)
   try {
@@ -115,24 +121,19 @@ function fileInput({ chunks, bytes }: Source, options: InputOptions): Input {
   }
   return {
     items: (notify) => readRecords(read(), { ...options, onHeader: (row) => (header = row) }, notify),
-    summary: () => (header ? { json: { header }, lines: [headerSummary(header)] } : {}),
+    summary: () => (header ? { json: { header }, lines: [`line ${header.line} is the header`] } : {}),
     fraction: () => (bytes === 0 ? null : bytesRead / bytes),
     stop: () => chunks.destroy(),
   }
 }
 
-function keyRule({ keyField, keyTemplate, entries }: ImportOptions, env: Environment): KeyRule {
-  if (keyField !== undefined && keyTemplate !== undefined)
-    throw new UsageError('give --key-field or --key-template, not both')
-  if (entries === true && (keyField ?? keyTemplate) !== undefined)
-    throw new UsageError("--entries takes the keys from the object's names; leave out the key option")
-  const rule =
-    keyTemplate !== undefined
-      ? ruleOfTemplate(keyTemplate)
-      : keyField !== undefined
-        ? ruleOfFields(keyField.split(','))
-        : null
-  if (rule?.length === 1) env.warn('--key-template has no {field}, so every item gets the same key')
+function keyRule({ keyField, keyTemplate, keyPosition, entries }: ImportOptions): KeyRule {
+  if ([keyField, keyTemplate, keyPosition, entries].filter((option) => option !== undefined).length > 1)
+    throw new UsageError('give only one of --key-field, --key-template, --key-position and --entries')
+  if (keyPosition === true) return 'position'
+  if (keyField !== undefined) return ruleOfFields(keyField.split(','))
+  const rule = keyTemplate === undefined ? null : ruleOfTemplate(keyTemplate)
+  if (rule?.length === 1) throw new UsageError('--key-template has no {field}, so every item would get the same key')
   return rule
 }
 
@@ -144,7 +145,11 @@ export class Import {
   readonly #env: ImportEnvironment
   readonly #tally: Tally
   readonly #stopwatch = new Stopwatch()
-  readonly #warnings: InputWarnings
+  readonly #checks: InputChecks
+  /** Null unless the bucket is a cache. */
+  readonly #expiries: Expiries | null
+  /** Why items that were written may be gone again. */
+  #loss: string | null = null
   #items = 0
   #broken: string | null = null
   #isInterrupted = false
@@ -156,12 +161,13 @@ export class Import {
     this.#options = options
     this.#env = env
     this.#tally = new Tally(env, options.failuresMax)
-    this.#warnings = new InputWarnings(bucket, options.overwrite === true, env.warn)
+    this.#checks = new InputChecks(bucket, options.overwrite === true, env.warn)
+    this.#expiries = bucket.settings['eviction'] === true ? new Expiries(bucket, options.ttl) : null
   }
 
   /** Prints the summary. Throws if any item was not stored. */
   async run(): Promise<void> {
-    const { overwrite, concurrency, w, ttl } = this.#options
+    const { overwrite, keyPosition, concurrency, w, ttl } = this.#options
     const tally = this.#tally
     const progress = await this.#env.startProgress()
     const show = oncePerTurn(() => {
@@ -169,7 +175,8 @@ export class Import {
       progress.update(fraction, `${tally.stored} imported, ${this.#stopwatch.rate(tally.stored)}/s`)
     })
     const writer = new BucketWriter(this.#connection, this.#bucket, {
-      policy: overwrite === true ? 'replace' : 'add',
+      // A position does not identify an item, so another value there is another item, and not an older version.
+      policy: overwrite === true ? 'replace' : keyPosition === true && !this.#bucket.hasSiblings ? 'keep' : 'add',
       concurrency,
       isBulk: true,
       w,
@@ -179,7 +186,7 @@ export class Import {
       readLevels: overwrite === true ? this.#bucket.readLevels : [...this.#bucket.readLevels, 1],
       onConversion: this.#env.warn,
       onOutcome: (outcome, key, label) => {
-        tally.add(outcome, () => `${label}, key ${quote(key)}`)
+        tally.add(outcome.type === 'kept' ? POSITION_IS_TAKEN : outcome, () => `${label}, key ${quote(key)}`)
         show()
         if (!tally.mustStop) return
         writer.stop()
@@ -196,7 +203,7 @@ export class Import {
       await Promise.race([this.#feed(writer), interruption.promise])
       await writer.finish()
       if (tally.failed === 0 && !this.#isInterrupted) {
-        await warnOfEvictions(this.#connection, this.#bucket, tally.stored - this.#warnings.duplicates, this.#env.warn)
+        await this.#lookForLosses()
         await this.#connection.confirm()
       }
     } catch (error) {
@@ -207,6 +214,15 @@ export class Import {
       progress.stop()
     }
     await this.#conclude()
+  }
+
+  async #lookForLosses(): Promise<void> {
+    const { stored, created, unchanged } = this.#tally
+    const replaced = stored - created - unchanged
+    if (replaced > 0 && this.#checks.mayMissDuplicates)
+      this.#loss = `${counted(replaced, 'item')} replaced a value, perhaps that of an earlier item; --overwrite accepts that`
+    const lasting = stored - this.#checks.duplicates - (this.#expiries?.due ?? 0)
+    await warnOfEvictions(this.#connection, this.#bucket, lasting, (text) => (this.#loss = text))
   }
 
   #interrupt(writer: BucketWriter): void {
@@ -225,13 +241,14 @@ export class Import {
    */
   async #feed(writer: BucketWriter): Promise<void> {
     try {
-      for await (const entry of this.#input.items(this.#warnings.notify)) {
+      for await (const item of this.#input.items(this.#checks.notify)) {
         if (this.#mustStop) return
         this.#items++
+        const entry = this.#checks.checked(item)
         const { label } = entry
         if (entry.type === 'bad') this.#tally.add({ type: 'failed', reason: entry.reason }, () => label)
         else {
-          if (entry.line !== undefined) this.#warnings.inspect(entry.record, entry.line)
+          this.#expiries?.add(entry.record)
           await writer.add(entry.record, label)
         }
         if (this.#mustStop) return
@@ -249,14 +266,14 @@ export class Import {
     const { stored, created, unchanged, withSiblings, expired, failed, reasons } = this.#tally
     const { retries } = this.#connection
     const items = this.#items + skipped
-    const { duplicates } = this.#warnings
+    const { duplicates } = this.#checks
     // These were queued or in flight when the import stopped.
     const unfinished = this.#items - stored - expired - failed
     const earlyEnd = this.#earlyEnd()
     const failure = this.#failureOf(skipped, problems)
     if (items === 0 && failure === null) this.#env.warn('the input holds no items')
     for (const warning of warnings) this.#env.warn(warning)
-    this.#warnings.finish()
+    this.#checks.finish()
     const counts = { items, stored, created, unchanged, withSiblings, duplicates, expired, failed, unfinished, retries }
     const failures = Object.fromEntries(reasons)
     const complete = failure === null
@@ -292,6 +309,7 @@ export class Import {
     const again = 'run it again: stored items are not written twice'
     if (this.#isInterrupted) return `import interrupted; ${again}`
     if (this.#tally.failed > 0 || this.#broken !== null) return `import incomplete; fix the cause and ${again}`
+    if (this.#loss !== null) return `import incomplete: ${this.#loss}`
     if (problems.length > 0) return `import may be incomplete or out of date; fix the source's problems and ${again}`
     return skipped > 0 ? `import incomplete: all but ${counted(skipped, 'skipped key')} were copied` : null
   }

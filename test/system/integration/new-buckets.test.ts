@@ -160,8 +160,8 @@ describe('transfers', () => {
     const file = join(directory, 'items.jsonl')
     writeFileSync(file, '{"id":"a","n":1}\n{"id":"a","n":2}\n')
     const line = ['import', file, '--bucket', 'imported', '--key-field', 'id']
-    expect(await cli(lww, writeToken, ...line)).toMatchObject({ status: 0 })
-    expect((await lww.app.bucket('imported').getEntry('a')).siblings).toMatchObject([{ value: { n: 2 } }])
+    expect(await cli(lww, writeToken, ...line)).toMatchObject({ status: 1, stderr: saying('keeps only one') })
+    expect((await lww.app.bucket('imported').getEntry('a')).siblings).toMatchObject([{ value: { n: 1 } }])
     const refused = { status: 1, stderr: saying(/quorate bucket imported conflict=lww/) }
     expect(await cli(refuse, writeToken, ...line)).toMatchObject(refused)
   })

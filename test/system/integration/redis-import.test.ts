@@ -291,7 +291,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
   })
 
   test.each([
-    ['RENAME a b', 0, 'was written to during the import'],
+    ['RENAME a b', 1, 'was written to during the import'],
     ['SWAPDB 0 1', 1, 'ran SWAPDB during the import'],
     ['FLUSHALL', 1, 'ran FLUSHALL during the import'],
   ])('says that the source ran "%s" meanwhile', async (command, status, message) => {

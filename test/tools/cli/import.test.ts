@@ -189,16 +189,15 @@ test('--partial-keys accepts a row in which one of the key columns is empty', as
   expect([status, puts.map(({ url }) => url).sort()]).toEqual([0, ['/v1/kv/b/eu-a', '/v1/kv/b/us-']])
 })
 
-test.for(['', '--dry-run', '--header-line 1'])(
-  'the summary names the row taken as the header, with %j',
+test.for(['', '--dry-run'])('the summary names the header, with %j', async (flags) => {
+  const { summary } = await importText(created, 'Settings\nkey,value\ntheme,dark\n', flags)
+  expect(summary).toMatchObject({ items: 1, header: { line: 2, cells: ['key', 'value'] } })
+})
+
+test.for(['', '--key-template id', '--key-field id --key-position'])(
+  'nothing is written without a key for each item, with %j',
   async (flags) => {
-    const stdin = 'site_name,Corner shop\ntheme,dark\n'
-    const header = { line: 1, cells: ['site_name', 'Corner shop'] }
-    expect((await importText(created, stdin, flags)).summary).toMatchObject({ items: 1, header })
-    const node = await fakeCluster(({ method }) => (method === 'GET' ? problem(404, 'not-found') : created()))
-    onTestFinished(() => node.close())
-    const { stdout } = await runCli(`import - --bucket b --url ${node.url} ${flags}`.trim().split(' '), { stdin })
-    expect(stdout).toMatch(/line 1 is taken as the header: "site_name,Corner shop"; .*--columns/)
+    expect(await importText(created, '{"id":1}\n{"id":2}\n', flags)).toMatchObject({ status: 2, puts: [] })
   },
 )
 

@@ -82,7 +82,6 @@ test('an option that has no effect causes a warning', async () => {
     [`get b k --url ${node.url}/prefix`, 'ignoring the path "/prefix"'],
     ['put b k v --meta a=1 --meta A=2', '--meta a is given more than once'],
     ['bucket b n=1 n=1', 'n is given more than once'],
-    ['import - --bucket b --key-template id', 'every item gets the same key'],
   ] as const)
     expect(await cli(line), line).toMatchObject({ status: 0, stderr: saying(warning) })
   expect((await cli('--json put b k v --meta a=1 --meta b=2 --json')).stderr).toBe('')

@@ -69,7 +69,9 @@ test('import goes on while one of its nodes answers, and names the others', asyn
   const node = await fakeCluster(() => ({ status: 201 }))
   onTestFinished(() => node.close())
   const closed = await closedPort()
-  const ran = await runCli(['import', '-', '--bucket', 'b', '--url', `${closed}, ${node.url}`], { stdin: '[1,2,3]' })
+  const ran = await runCli(['import', '-', '--bucket', 'b', '--key-position', '--url', `${closed}, ${node.url}`], {
+    stdin: '[1,2,3]',
+  })
   expect(ran).toEqual({
     status: 0,
     stdout: saying('3 of 3 items'),
@@ -81,7 +83,9 @@ test('import retries a proxy behind which a node has answered before', async () 
   const node = await fakeCluster(() => ({ status: 502 }))
   onTestFinished(() => node.close())
   const flags = ['--bucket', 'b', '--concurrency', '1', '--retry-for', '200ms', '--failures-max', '1', '--json']
-  const { status, stdout } = await runCli(['import', '-', ...flags, '--url', node.url], { stdin: '[1,2,3,4]' })
+  const { status, stdout } = await runCli(['import', '-', '--key-position', ...flags, '--url', node.url], {
+    stdin: '[1,2,3,4]',
+  })
   expect(status).toBe(1)
   expect(JSON.parse(stdout)).toMatchObject({
     failed: 1,

@@ -6,6 +6,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
+import type { ExportRecord } from '../../../src/support/export-record.ts'
+import type { Bucket } from '../../../src/tools/transfer/buckets.ts'
+import { Expiries } from '../../../src/tools/transfer/evictions.ts'
 import { findingsAfter } from '../../../src/tools/transfer/redis/findings.ts'
 import type { Survey } from '../../../src/tools/transfer/redis/survey.ts'
 import { runCli, saying } from '../cli/fake-node.ts'
@@ -35,12 +38,47 @@ test('a dry run finds what the import finds, and writes nothing', async () => {
   expect(JSON.parse((await quorate('bucket --all --json')).stdout)).toMatchObject({ buckets: [] })
   for (const { status, stdout, stderr } of [dry, await quorate('import - --bucket b --json', ...items)]) {
     expect(status).toBe(1)
-    expect(JSON.parse(stdout)).toMatchObject({ complete: false, items: 7, duplicates: 1, expired: 1, failed: 4 })
+    expect(JSON.parse(stdout)).toMatchObject({ complete: false, items: 7, duplicates: 1, expired: 0, failed: 5 })
     expect(stderr.match(/\d(?=: it is a line of an export)/g)).toEqual(['3', '4', '5'])
     expect(stderr).toContain('line 6, key "large"')
-    expect(stderr).toContain('warning: line 7: its "expiresAt" is in 1970')
+    expect(stderr).toContain('line 7, key "seconds": its "expiresAt" is in 1970')
   }
   expect((await quorate('keys b')).stdout).toBe('good\n')
+})
+
+test('an item that would replace an earlier one fails, unless it is equal or --overwrite is given', async () => {
+  const quorate = await start()
+  await quorate('bucket b mode=lww')
+  const [one, two] = [
+    { key: 'k', text: 'one' },
+    { key: 'k', text: 'two' },
+  ]
+  for (const flags of [' --dry-run', ''])
+    expect(await quorate(`import - --bucket b${flags}`, one, two)).toMatchObject({
+      status: 1,
+      stderr: saying(/line 2.*duplicate key, first on line 1.*--overwrite/),
+    })
+  expect((await quorate('get b k')).stdout).toBe('one')
+  expect(await quorate('import - --bucket b', one, one)).toMatchObject({ status: 0 })
+  expect(await quorate('import - --bucket b --overwrite', one, two)).toMatchObject({ status: 0 })
+  expect((await quorate('get b k')).stdout).toBe('two')
+})
+
+test('a second file replaces the items at its positions only with --overwrite', async () => {
+  const quorate = await start()
+  await quorate('bucket b mode=lww')
+  const line = 'import - --bucket b --key-position --format jsonl'
+  for (const _ of ['first', 'again']) expect(await quorate(line, { id: 'j1' })).toMatchObject({ status: 0 })
+  expect(await quorate(line, { id: 'f1' })).toMatchObject({ status: 1, stderr: saying('--overwrite') })
+  expect((await quorate('get b 0')).stdout).toBe('{"id":"j1"}')
+  expect(await quorate(`${line} --overwrite`, { id: 'f1' })).toMatchObject({ status: 0 })
+})
+
+test('a key of a cache counts as due only if it expires before a listing can end', () => {
+  const expiries = new Expiries({ settings: { ttlSeconds: 1 } } as unknown as Bucket, undefined)
+  for (const expiresAtMs of [undefined, Date.now() + 4000, Date.now() + 3_600_000, Date.now() - 1000])
+    expiries.add({ key: 'k', values: [{ expiresAtMs }] } as unknown as ExportRecord)
+  expect(expiries.due).toBe(2)
 })
 
 test("a dry run checks values against the bucket's mode", async () => {

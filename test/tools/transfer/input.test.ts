@@ -8,6 +8,7 @@ import { type InputOptions, readRecords } from '../../../src/tools/transfer/inpu
 import { SeenKeys } from '../../../src/tools/transfer/input/seen-keys.ts'
 import { ruleOfFields, ruleOfTemplate } from '../../../src/tools/transfer/input/to-record.ts'
 import { type ExportRecord, lineOf } from '../../../src/support/export-record.ts'
+import { saying } from '../cli/fake-node.ts'
 
 interface Read {
   /** `key=value` of each record. */
@@ -45,6 +46,7 @@ async function read(input: string | Buffer, options: Options = {}): Promise<Read
 
 const matching = (...patterns: RegExp[]): unknown[] => patterns.map((one): unknown => expect.stringMatching(one))
 const BY_ID = { rule: ruleOfFields(['id']) }
+const NUMBERED = { rule: 'position' } as const
 
 const SAVED_AS: Readonly<Record<string, (text: string) => string | Buffer>> = {
   'as it is': (text) => text,
@@ -138,14 +140,41 @@ describe('JSON', () => {
     )
   })
 
-  test('a key comes from fields, a template, the item itself or its position', async () => {
+  test('a key comes from fields, a template, the item itself, or its position if that is asked for', async () => {
     const cities = '[{"country":"DE","name":"Ulm","at":{"lat":48.40}},{"country":"AD","name":"Vila","at":{"lat":1}}]'
     const keys = async (options: Options): Promise<string[]> =>
       (await read(cities, options)).records.map((one) => one.key)
     expect(await keys({ rule: ruleOfFields(['country', 'name']) })).toEqual(['DE/Ulm', 'AD/Vila'])
     expect(await keys({ rule: ruleOfTemplate('{country}:{at.lat}!') })).toEqual(['DE:48.40!', 'AD:1!'])
-    expect(await keys({})).toEqual(['0', '1'])
-    expect((await read('{"id":"u1"}\n{"id":"u2"}')).notices).toEqual(matching(/--key-field id$/))
+    expect(await keys(NUMBERED)).toEqual(['0', '1'])
+    expect((await read('{"key":"a"}\n{"id":"u2"}', NUMBERED)).items).toEqual(['0={"key":"a"}', '1={"id":"u2"}'])
+    expect(await read('{"id":"u1"}\n{"id":"u2"}')).toMatchObject({ items: [], error: saying(/--key-field id$/) })
+    expect((await read('{"key":"a"}\n{"id":"u2"}')).bad).toEqual(matching(/^2: it has no field "key"/))
+  })
+
+  test.each<[object, string, string]>([
+    [{ _id: { $oid: '65a1' }, name: 'Ann' }, '_id.$oid', '65a1'],
+    [{ _id: { shop: 'a', day: 3 } }, '_id.shop,_id.day', 'a/3'],
+    [{ Item: { name: { S: 'Ann' }, id: { N: '7' } } }, 'Item.id.N', '7'],
+    [{ owner: { id: 1 }, id: 2 }, 'id', '2'],
+    [{ key: { S: 'k' } }, 'key.S', 'k'],
+    [{ key: null, id: '', uuid: ['x'], guid: 'x'.repeat(2000), 'a,b_id': 1, sku: 's' }, 'sku', 's'],
+  ])('the key option that is suggested for an item works on it (%$)', async (item, fields, key) => {
+    const line = `${JSON.stringify(item)}\n`
+    for (const [text, options] of [
+      [line, {}],
+      [line + line, {}],
+      [line + line, { rule: ruleOfFields(['no']) }],
+    ] as const) {
+      const { bad, error = bad[0] } = await read(text, options)
+      expect(error?.split('--key-field ')[1]?.replaceAll("'", '')).toBe(fields)
+    }
+    expect((await read(line, { rule: ruleOfFields(fields.split(',')) })).records).toMatchObject([{ key }])
+  })
+
+  test('without a likely id, only fields that can be a key are listed', async () => {
+    expect((await read('[{"a":{"S":"x"},"b":[],"c":null}]')).error).toContain('of the fields a.S, or')
+    expect((await read('[1]')).error).toMatch(/"key"; to number the items, use --key-position$/)
   })
 
   test('numbers stay as they are written, in keys and in values', async () => {
@@ -163,15 +192,16 @@ describe('JSON', () => {
   })
 
   test('lines that are arrays are items, and one array is a list of items', async () => {
-    expect((await read('["a",1]\n["b",2]\n')).items).toEqual(['0=["a",1]', '1=["b",2]'])
-    expect((await read('["a",1]\n')).items).toEqual(['0="a"', '1=1'])
-    expect((await read('["a",1]\n', { format: 'jsonl' })).items).toEqual(['0=["a",1]'])
-    expect((await read('"a,b"\n2 3\n')).items).toEqual(['0="a,b"', '1=2', '2=3'])
+    expect((await read('["a",1]\n["b",2]\n', NUMBERED)).items).toEqual(['0=["a",1]', '1=["b",2]'])
+    expect((await read('["a",1]\n', NUMBERED)).items).toEqual(['0="a"', '1=1'])
+    expect((await read('["a",1]\n', { ...NUMBERED, format: 'jsonl' })).items).toEqual(['0=["a",1]'])
+    expect((await read('"a,b"\n2 3\n', NUMBERED)).items).toEqual(['0="a,b"', '1=2', '2=3'])
   })
 
   test('a file that is one object needs an option, which the message names', async () => {
     const map = '{"alice":{"age":30},"bob":9007199254740993}'
     expect(await read(map)).toMatchObject({ items: [], error: expect.stringContaining('--entries') as unknown })
+    expect((await read(map, NUMBERED)).error).toContain('--entries')
     expect((await read(map, { entries: true })).items).toEqual(['alice={"age":30}', 'bob=9007199254740993'])
     const page = '{"total":1,"result":{"rows":[{"id":7}]}}'
     expect((await read(page, BY_ID)).error).toContain('--items-field result.rows')
@@ -221,13 +251,16 @@ describe('JSON', () => {
   })
 
   test('a comment above an array or an object is reported, and does not change how the rest is read', async () => {
-    expect(await read('// list\n[\n1,\n2]')).toMatchObject({ items: ['1=1', '2=2'], bad: matching(/^1: .*comments/) })
+    expect(await read('// list\n[\n1,\n2]', NUMBERED)).toMatchObject({
+      items: ['1=1', '2=2'],
+      bad: matching(/^1: .*comments/),
+    })
     expect((await read('# map\n{"a":1}')).error).toContain('--entries')
   })
 
   test('a truncated array is reported after the items before the break', async () => {
     expect(await read('[{"key":"a","value":1},{"key":')).toMatchObject({ items: ['a=1'], error: /does not end/ })
-    expect((await read('[1] 2')).error).toContain('more input after the end of the array')
+    expect((await read('[1] 2', NUMBERED)).error).toContain('more input after the end of the array')
   })
 
   test('an oversized item is reported before it has been read, and the next one is read', async () => {
@@ -274,7 +307,6 @@ describe('tables', () => {
 
   test.each([
     ['semicolons', withDelimiter(';')],
-    ['tabs', withDelimiter('\t')],
     ['bars', withDelimiter('|')],
     ['a sep= line', `sep=:\r\n${withDelimiter(':')}`],
     ['a space after each comma', withDelimiter(', ')],
@@ -284,92 +316,80 @@ describe('tables', () => {
     ['an empty column at the start', `,${TABLE.replace(/\n(?=[abc],)/g, '\n,')}`],
     ['a title', `People, as of "today"\n${TABLE}`],
     ['padded title rows', `People,,\nExported:,2024-01-01,\n,,\n${TABLE}`],
-    ['a title as wide as the table', `People, places, notes\n\n${TABLE}`],
+    ['many comments', `${'# People, places, notes\n'.repeat(300)}${TABLE}`],
+    ['comments with another delimiter', `${'# People, places, notes\n'.repeat(50)}${withDelimiter(';')}`],
+    ['a comment that lists the columns', `# Columns: name, key, note\n${withDelimiter(';')}`],
     ['a repeated header', TABLE.replace('\nc', '\n\ufeffkey,name,note\nc')],
   ])('a table with %s', async (_, text) => {
     for (const options of [{}, { name: 'x.csv', rule: ruleOfFields(['key']) }])
       expect(await read(text, options)).toMatchObject({ items: ROWS, bad: [] })
   })
 
+  test('a table with tabs and quoted cells', async () => {
+    expect(await read(withDelimiter('\t'), { quote: 'double' })).toMatchObject({ items: ROWS, bad: [] })
+  })
+
   test('cells stay text, and decimal commas do not split them', async () => {
     const { items } = await read('ID;2024;price, net;__proto__\n007;1e3;1,50;5" disk\n', BY_ID)
     expect(items).toEqual(['007={"ID":"007","2024":"1e3","price, net":"1,50","__proto__":"5\\" disk"}'])
-    expect((await read('name;price\nx;1,5\ny;2,5\n')).items[1]).toBe('1={"name":"y","price":"2,5"}')
+    expect((await read('name;price\nx;1,5\ny;2,5\n', { ...NUMBERED, headerLine: 1 })).items[1]).toBe(
+      '1={"name":"y","price":"2,5"}',
+    )
     expect((await read('key,value\na,1\n')).items).toEqual(['a={"key":"a","value":"1"}'])
     expect((await read('key\na\nb\n')).items).toEqual(['a={"key":"a"}', 'b={"key":"b"}'])
   })
 
-  test('a skipped title, a column without a name and a row of totals are noticed', async () => {
-    const result = await read('Report\n,id,name\n0,7,x\n1,8,y\nTotal,15,\n')
-    expect(result.items[0]).toBe('0={"column1":"0","id":"7","name":"x"}')
-    expect(result.notices).toEqual(
-      matching(/line 2.*--header-line/, /column 1 has no name/, /--key-field id/, /line 5.*totals/),
-    )
+  test('a column without a name and a row of totals are noticed', async () => {
+    const result = await read('Report\n,id,name\n0,7,x\n1,8,y\nTotal,15,\n', BY_ID)
+    expect(result.items[0]).toBe('7={"column1":"0","id":"7","name":"x"}')
+    expect(result.notices).toEqual(matching(/column 1 has no name/, /line 5.*totals/))
   })
 
-  test.each<[string, string, Options, string]>([
-    ['a,b;c\nx,y;z\n', '--delimiter', { delimiter: ';' }, '0={"a,b":"x,y","c":"z"}'],
+  test('a header may begin like a comment', async () => {
+    expect((await read('# Cities\n#\tid\n1\ta\n', BY_ID)).items).toEqual(['a={"#":"1","id":"a"}'])
+  })
+
+  test.each<[string, Options, string, Options, string]>([
+    ['a,b;c\nx,y;z\n', { ...NUMBERED, headerLine: 1 }, '--delimiter', { delimiter: ';' }, '0={"a,b":"x,y","c":"z"}'],
     [
       'key,n,n\na,1,2\n',
+      {},
       'duplicate column "n"',
       { columns: ['key', 'n', 'm'], headerLine: 1 },
       'a={"key":"a","n":"1","m":"2"}',
     ],
-    ['a,1\nb,2\n', '--columns', { columns: ['key', 'n'] }, 'a={"key":"a","n":"1"}'],
-    ['By,me\nx,y,z\np,q,r\n', '--header-line 2', { headerLine: 2 }, '0={"x":"p","y":"q","z":"r"}'],
-    ['People, 2024\nkey,n\na,1\n', '--header-line 2', { headerLine: 2 }, 'a={"key":"a","n":"1"}'],
-  ])('%j is ambiguous until an option is given', async (text, advice, options, first) => {
-    expect(await read(text)).toMatchObject({ items: [], error: expect.stringContaining(advice) as unknown })
-    expect((await read(text, options)).items[0]).toBe(first)
-  })
-
-  test.each([
-    '3f9a61c0-7b2e-4d58-9c41-0a6e5d27b83f,Harbour\n4f9a61c0-7b2e-4d58-9c41-0a6e5d27b83f,Mill\n',
-    'Harbour,2026-05-10 09:30:00.000+0000\nMill,2026-05-11 09:30:00.000+0000\n',
-    'ann@example.com,name\nbob@example.com,Bob\n',
-    'ann,NULL\nbob,7\n',
-  ])('the first row of %j is taken as the header with a warning, which an option ends', async (text) => {
-    const rows = text.split('\n').length - 1
-    const aboutHeader = async (options: Options): Promise<unknown> => {
-      const { items, notices } = await read(text, options)
-      return [items.length, notices.filter((notice) => notice.includes('header'))]
-    }
-    expect(await aboutHeader({})).toEqual([rows - 1, matching(/^line 1 is taken as the header.*--columns/)])
-    expect(await aboutHeader({ headerLine: 1 })).toEqual([rows - 1, []])
-    expect(await aboutHeader({ columns: ['a', 'b'] })).toEqual([rows, []])
+    ['x,y\np,q\n', NUMBERED, '--header-line', { headerLine: 1 }, '0={"x":"p","y":"q"}'],
+    ['# Note\nx,y\np,q\n', {}, '--key-position --header-line 2', { ...NUMBERED, headerLine: 2 }, '0={"x":"p","y":"q"}'],
+    ['id,sku\n,s\n', {}, '--key-field sku,', { rule: ruleOfFields(['sku']) }, 's={"id":"","sku":"s"}'],
+    ['People, 2024\n\nkey,n\na,1\n', {}, '--header-line 3', { headerLine: 3 }, 'a={"key":"a","n":"1"}'],
+    ['"a "b" c",d\nkey,n\na,1\n', {}, '--header-line 2', { headerLine: 2 }, 'a={"key":"a","n":"1"}'],
+    ['lock\nkey\ndoor\n', {}, '--header-line 2', { headerLine: 2 }, 'door={"key":"door"}'],
+  ])('%j is ambiguous until an option is given', async (text, given, advice, options, first) => {
+    expect(await read(text, given)).toMatchObject({ items: [], error: saying(advice) })
+    expect((await read(text, { ...given, ...options })).items[0]).toBe(first)
   })
 
   test.each<[string, string, Options]>([
-    ['a short first row', 'Oslo,OSL,\nBergen,BGO,west\nBodø,BOO,north\n', {}],
+    ['plain words', 'ann,a,x\nbob,b,y\ncy,c,z\n', {}],
     ['a first row of one cell', 'Oslo,,\nBergen,BGO,west\nBodø,BOO,north\n', {}],
-    ['a cell "key" in the second row', 'lock,a,b\nkey,c,d\ndoor,e,f\n', {}],
-    ['equal cells', 'ann,ann,x\nbob,b,y\ncy,c,z\n', {}],
-    ['a repeated first row', 'ann,a,x\nbob,b,y\nann,a,x\n', {}],
-    ['a number', 'ann,1,x\nbob,2,y\ncy,3,z\n', {}],
+    ['a cell "key" in the second row', 'lock,a,\nkey,c,d\ndoor,e,f\n', {}],
     ['a key option', 'ann,a,x\nbob,b,y\ncy,c,z\n', BY_ID],
+    ['--key-position', 'ann,a,x\nbob,b,y\ncy,c,z\n', NUMBERED],
     ['a wrong --header-line', 'ann,a,x\nbob,b,y\n\ncy,c,z\n', { headerLine: 3 }],
     ['a long empty start', `${`${' '.repeat(1000)}\n`.repeat(270)}ann,a,x\nbob,b,y\ncy,c,z\n`, { format: 'csv' }],
-  ])('with %s and no header, the message offers --columns, which reads every row', async (_, text, options) => {
-    const { error, notices } = await read(text, options)
-    const messages = error === undefined ? notices.filter((notice) => notice.includes('header')) : [error]
-    expect(messages).toEqual(matching(/give --columns a,b,… without --header-line$/))
+  ])('with %s and no header, the error offers --columns, which reads every row', async (_, text, options) => {
+    expect(await read(text, options)).toMatchObject({
+      items: [],
+      error: saying(/--columns a,b,… without --header-line$/),
+    })
     const { headerLine: _line, ...others } = options
-    expect((await read(text, { ...others, columns: ['id', 'b', 'c'] })).items).toHaveLength(3)
+    expect((await read(text, { ...others, columns: ['key', 'id', 'c'] })).items).toHaveLength(3)
   })
 
   test('a duplicate in --columns is not answered with an option that would drop a row', async () => {
-    expect((await read('a,b\n', { columns: ['n', 'n'] })).error).toMatch(/duplicate column "n"; rename one$/)
-  })
-
-  test('a header is doubted if the key option names a number, and not for another column’s name', async () => {
-    expect((await read('1,ann\n2,bob\n', { rule: ruleOfFields(['1']) })).notices).toEqual(matching(/holds "1"/))
-    expect((await read('id,2026-01-01\na,1\n', BY_ID)).notices).toEqual([])
-    for (const text of ['city,people\nOslo,700\n', 'user_id,city\nann,Oslo\n'])
-      expect((await read(text)).notices).toEqual(matching(/has no "key"/))
-  })
-
-  test('a broken first row is not skipped in silence', async () => {
-    expect((await read('"a "b" c",d\nkey,n\nx,1\n')).notices).toEqual(matching(/header is taken from line 2/))
+    expect((await read('a,b\n', { ...NUMBERED, columns: ['n', 'n'] })).error).toMatch(
+      /duplicate column "n"; rename one$/,
+    )
   })
 
   test('a file of Redis commands is no table and no JSON', async () => {
@@ -409,31 +429,24 @@ describe('tables', () => {
       })
     })
 
-    test.each(['\n', '\r\n', '\r'])('a TSV cell that spans lines ending in %j gets a warning', async (lineBreak) => {
+    test.each(['\n', '\r\n', '\r'])('a TSV cell that spans lines ending in %j needs --quote', async (lineBreak) => {
       const text = SWALLOWING.replaceAll('\n', lineBreak)
-      const { records, notices } = await read(text)
-      expect(records.map(({ key }) => key)).toEqual(['a', 'b', 'e'])
-      expect(notices).toEqual(matching(/^line 3: .*up to line 5.*--quote none/))
-      expect(await read(text, { quote: 'double' })).toMatchObject({ records, notices: [] })
+      expect(await read(text)).toMatchObject({ items: [], error: saying(/^line 3: .*--quote none/) })
+      expect((await read(text, { quote: 'none' })).items).toHaveLength(5)
+      expect((await read(text, { quote: 'double' })).records.map(({ key }) => key)).toEqual(['a', 'b', 'e'])
     })
 
-    test('the warning also covers the header, the last row and a row that is refused', async () => {
-      expect((await read('key\t"text\na\tb"\nc\td\n')).notices).toEqual(matching(/^line 1: .*line 2.*--quote none/))
-      expect((await read('key\ttext\na\t"b\nc\td"')).notices).toEqual(matching(/^line 2: .*line 3.*--quote none/))
-      expect(await read('key\tx\ty\na\t"1\t2\nb\t3\t4"\nc\t5\t6\nd\t7\t8\n')).toMatchObject({
-        bad: matching(/^2: it has only 2 of 3 cells/),
-        notices: matching(/^line 2: .*line 3.*--quote none/),
-      })
+    test('that also holds for the header, the last row and a row far down', async () => {
+      expect((await read('key\t"text\na\tb"\nc\td\n')).error).toMatch(/^line 1: .*--quote none/)
+      expect((await read('key\ttext\na\t"b\nc\td"')).error).toMatch(/^line 2: .*--quote none/)
+      const far = SWALLOWING.replace('\n', `\n${'k\tv\n'.repeat(300)}`)
+      expect((await read(far)).bad).toEqual(matching(/^303: .*--quote none/))
     })
 
-    test('only the first of many such cells are named, and the others are counted', async () => {
-      const { notices } = await read(`key\ttext\n${'a\t"b\nc"\n'.repeat(25)}`)
-      expect([notices.length, notices.at(-1)]).toEqual([21, expect.stringMatching(/^5 more quoted cells/)])
-    })
-
-    test('a CSV cell that spans lines gets the warning only if each line could be a row', async () => {
-      expect((await read(SWALLOWING.replaceAll('\t', ','))).notices).toEqual(matching(/^line 3: .*--quote none/))
-      expect((await read('key,address\na,"1 Main St\nSpringfield, IL"\n')).notices).toEqual([])
+    test('a CSV cell that spans lines needs it only if each line could be a row', async () => {
+      for (const delimiter of ',|')
+        expect((await read(SWALLOWING.replaceAll('\t', delimiter))).error).toMatch(/^line 3: .*--quote none/)
+      expect((await read('key,address,zip\na,"1 Main St, Apt 2\nSpringfield, IL",62701\n')).items).toHaveLength(1)
     })
 
     test('a row with a stray quote is refused with the option', async () => {
@@ -454,8 +467,10 @@ describe('tables', () => {
 test('a key is recognized with the line of its first use, however the table has grown since', () => {
   const seen = new SeenKeys()
   const lines = Array.from({ length: 5000 }, (_, at) => at + 1)
-  expect(lines.filter((line) => seen.add(`k${line}`, line) !== null)).toEqual([])
-  expect(lines.map((line) => seen.add(`k${line}`, 9999))).toEqual(lines)
+  expect(lines.filter((line) => seen.add(`k${line}`, line, 2 * line) !== null)).toEqual([])
+  expect(lines.map((line) => seen.add(`k${line}`, 9999, 0))).toEqual(
+    lines.map((line) => ({ line, checksum: 2 * line })),
+  )
 })
 
 test('a row with an empty key column is refused however the key is given', async () => {

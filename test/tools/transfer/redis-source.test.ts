@@ -57,12 +57,12 @@ async function importFrom(commands: Commands, ...flags: string[]): Promise<Ran> 
 const USERS: Hashes = { lasting: { name: -1 }, 'reset\x1b': { name: -1, code: 5000 }, late: { name: -1, code: -2 } }
 
 test.each([
-  [[], /^3 of 3 items imported/],
-  [['--dry-run'], /^3 keys/],
-])('hashes with fields that expire are copied, named and counted (%j)', async (flags, summary) => {
+  [[], 1, /^3 of 3 items imported/],
+  [['--dry-run'], 0, /^3 keys/],
+])('hashes with fields that expire are copied, named and counted (%j)', async (flags, wanted, summary) => {
   const { status, stdout, stderr } = await importFrom(commandsOver(USERS), ...flags)
-  expect([status, stdout]).toEqual([0, saying(summary)])
-  expect(stderr.trimEnd().split('\n')).toEqual([
+  expect([status, stdout]).toEqual([wanted, saying(summary)])
+  expect(stderr.match(/^warning.*/gm)).toEqual([
     saying('warning: key "reset\\u001b" has hash fields that expire'),
     saying('warning: key "late" has hash fields that expire'),
     saying(/^warning: .*2 keys with hash fields that expire/),
@@ -77,10 +77,10 @@ test('only the first 100 such hashes are named', async () => {
   expect([stderr.match(/key "k/g)?.length, stderr]).toEqual([100, saying('130 keys')])
 })
 
-test('a source that refuses to tell which fields expire gets a warning, and one without them gets none', async () => {
+test('a source that refuses to tell which fields expire fails the import, and one without them does not', async () => {
   const answering = (error: string): Promise<Ran> =>
     importFrom({ ...commandsOver(USERS), HPTTL: () => new ReplyError(error) })
-  expect(await answering('NOPERM no')).toMatchObject({ status: 0, stderr: saying(/3 keys .*refused HPTTL/) })
+  expect(await answering('NOPERM no')).toMatchObject({ status: 1, stderr: saying(/3 keys .*refused HPTTL/) })
   expect(await answering("ERR unknown command 'HPTTL'")).toMatchObject({ status: 0, stderr: '' })
 })
 
@@ -109,9 +109,9 @@ test.each([
   [`server_time_usec:${(Date.now() - 3_600_000) * 1000}`, /clock of .* is 3\d{3} s behind/],
   [`server_time_usec:${(Date.now() + 3_600_000) * 1000}`, /clock of .* is 3\d{3} s ahead/],
   ['role:slave\r\nmaster_link_status:up\r\nmaster_last_io_seconds_ago:45', /45 s ago.*stale/],
-])('a source whose INFO puts the copy in doubt gets a warning (case %#)', async (lines, warning) => {
+])('a source whose INFO puts the copy in doubt fails the import (case %#)', async (lines, warning) => {
   const ran = await importFrom({ ...commandsOver({}), INFO: () => `${lines}\r\n# Keyspace\r\n` })
-  expect(ran).toMatchObject({ status: 0, stderr: saying(warning) })
+  expect(ran).toMatchObject({ status: 1, stderr: saying(warning) })
 })
 
 test('a source that is restarted between the survey and the scan fails the import', async () => {

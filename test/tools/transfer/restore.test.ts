@@ -227,7 +227,7 @@ test('a prune succeeds with a warning while hints of its target remain', async (
   expect((await restore(PRUNE)).stderr).not.toContain('hints')
 })
 
-test('a restore and an import warn only if a cache has not kept their keys', async () => {
+test('a restore warns and an import fails only if a cache has not kept their keys', async () => {
   await configure(url, 'small', { preset: 'cache', maxBytes: 65_536 })
   expect((await restore('--into small')).stderr).not.toContain('evicted')
   const lines = Array.from({ length: 100 }, (_, at) => ({ key: `k${at}`, text: 'x'.repeat(2000) }))
@@ -235,7 +235,10 @@ test('a restore and an import warn only if a cache has not kept their keys', asy
   const warned = { status: 0, stderr: saying(/holds only \d+ keys after 100 were stored/) }
   expect(await restore('--into small')).toMatchObject(warned)
   const stdin = lines.map((line) => JSON.stringify(line)).join('\n')
-  expect(await runCli(['import', '-', '--bucket', 'small', '--url', url], { stdin })).toMatchObject(warned)
+  expect(await runCli(['import', '-', '--bucket', 'small', '--url', url], { stdin })).toMatchObject({
+    ...warned,
+    status: 1,
+  })
 })
 
 test('a prune spares what is written after it has counted the keys', async () => {

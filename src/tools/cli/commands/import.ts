@@ -27,11 +27,10 @@ const INTERRUPT_MS_MAX = 10_000
 
 const REDIS_HELP = `
 From Redis, the password may be in REDISCLI_AUTH. The --json summary has "skips"
-and "problems", which make the import exit with 1. "differences",
-"otherDatabases", "vanished" and "expired" do not. It names the first 100 keys
-for each reason. A dry run exits with 0 whenever it could read the source. The
-import warns of writes to the source, but may miss them if Redis saves an RDB
-file meanwhile, or refuses INFO.
+and "problems", which make the import exit with 1. "otherDatabases", "vanished"
+and "expired" do not. It names the first 100 keys for each reason. A dry run
+exits with 0 whenever it could read the source. A write to the source is a
+problem, but goes unnoticed if Redis then saves an RDB file, or refuses INFO.
 
 Unlike redis-cli, the import checks the name in the source's certificate. It
 sends --source-tls-name as SNI, and in a Redis Cluster also accepts the
@@ -63,12 +62,10 @@ export function register(command: Command, io: CommandIo): void {
     )
     .option('--source-tls-cert <path>', 'Redis: a client certificate to present to the source, in PEM form')
     .option('--source-tls-key <path>', "Redis: that certificate's private key (default: in the same file)")
-    .option(
-      '--key-field <names>',
-      'fields that make the key, joined by "/" (default: the item\'s "key", else its position)',
-    )
+    .option('--key-field <names>', 'fields that make the key, joined by "/" (default: the item\'s "key")')
     .option('--key-template <text>', 'the key with fields in braces, such as {country}/{name}')
-    .option('--overwrite', 'replace other values instead of adding siblings to them')
+    .option('--key-position', 'number the items from 0; a table then needs --header-line or --columns')
+    .option('--overwrite', "replace other values instead of adding siblings; of a file's duplicate keys, keep the last")
     .option('--ttl <duration>', 'time until each value expires, such as 90s or 7d, or "none"; a number is seconds', ttl)
     .option('--format <format>', 'json, jsonl, csv or tsv (default: by content and extension)', oneOf(FORMATS))
     .option('--encoding <name>', 'such as windows-1252 or shift_jis (default: UTF-8 or UTF-16)', encoding)
@@ -76,7 +73,11 @@ export function register(command: Command, io: CommandIo): void {
     .option('--items-field <name>', 'JSON: the field that holds the items, such as data or result.rows')
     .option('--delimiter <character>', 'CSV: what separates the cells, or "tab" (default: detected)', delimiter)
     .option('--quote <style>', 'CSV: "none" if quotes are ordinary text, or "double" (the default)', oneOf(QUOTINGS))
-    .option('--header-line <number>', 'CSV: the line of the header (default: detected)', integer(1, 10_000))
+    .option(
+      '--header-line <number>',
+      'CSV: the line of the header (default: the first with the key)',
+      integer(1, 10_000),
+    )
     .option('--columns <names>', "CSV: the columns' names; without --header-line, the file has no header", names)
     .option('--partial-keys', 'accept rows in which some of several key columns are empty')
     .option('--short-rows', 'CSV: read cells that are missing at the end of a row as empty')
@@ -158,8 +159,8 @@ function clientCertificateOf({ sourceTlsCert, sourceTlsKey }: SourceFlags): Redi
 const RUNNING_REDIS = 'a running Redis; serve an RDB file with redis-server, and use "quorate import redis://host:port"'
 const REDIS_FLAGS = ['match']
 const TLS_FLAGS = ['source-tls-name', 'source-tls-cert', 'source-tls-key']
-const FILE_FLAGS = `key-field key-template format encoding entries items-field delimiter quote header-line columns
-  partial-keys short-rows`.split(/\s+/)
+const FILE_FLAGS = `key-field key-template key-position format encoding entries items-field delimiter quote
+  header-line columns partial-keys short-rows`.split(/\s+/)
 
 const FORMATS = ['json', 'jsonl', 'csv', 'tsv']
 const QUOTINGS = ['double', 'none']

@@ -35,6 +35,15 @@ export const TOO_LARGE = 'it is too large: no node takes a value of more than 16
 export const NOT_DECODABLE =
   'it is not valid UTF-8, or not valid in the encoding that was given; name the encoding of the file, as in --encoding windows-1252'
 
+/** The names of fields that probably identify an item, best first. They are only used to suggest a `--key-field`. */
+export const ID_FIELDS: readonly RegExp[] = [
+  /^\s*key\s*$/i,
+  /^_?id$/i,
+  /^(uu|gu)id$/i,
+  /[a-z](_id|Id|ID)$/,
+  /^(code|slug|sku|email|name)$/i,
+]
+
 /** The error for an input that cannot be read any further. The items before that point are valid. */
 export class BrokenInput extends Error {}
 

@@ -2,7 +2,7 @@
 // and splits them into items: JSON values or rows. Each item becomes a record, which is a key with its values, or else
 // is reported with the reason why it cannot.
 //
-// Where the input can be read in several ways, the user gets a warning, or an error that names the option to add.
+// Where the input can be read in several ways, the user gets an error that names the option to add.
 
 import { jsonObject, parseJson } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
@@ -11,20 +11,28 @@ import { shellWord } from '../../../support/shell-word.ts'
 import { ByteWindow } from './byte-window.ts'
 import { toUtf8 } from './decoding.ts'
 import { conversionAdvice, isRedisCommands, REDIS_COMMANDS } from './foreign-exports.ts'
-import { type BadItem, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
-import type { Header } from './header-messages.ts'
+import { type BadItem, ID_FIELDS, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
 import { readJson } from './json-reader.ts'
-import { looksLikeTable } from './table-layout.ts'
+import { type Header, looksLikeTable } from './table-layout.ts'
 import { readTable, sampleOf } from './table-reader.ts'
 import type { Quoting } from './table-rows.ts'
-import { fieldsOfRule, hasKey, ItemError, type KeyRule, resemblesExport, toRecord } from './to-record.ts'
+import {
+  fieldsOfRule,
+  hasKey,
+  ItemError,
+  KeyFieldError,
+  type KeyRule,
+  resemblesExport,
+  ruleOfFields,
+  toRecord,
+} from './to-record.ts'
 
 export type Format = 'json' | 'jsonl' | 'csv' | 'tsv'
 
 export interface InputOptions {
   /** The file's name, whose extension is a hint at the format. */
   readonly name: string
-  /** How to form the key of an item, from `--key-field` or `--key-template`. */
+  /** How to form the key of an item, from `--key-field`, `--key-template` or `--key-position`. */
   readonly rule: KeyRule
   /** Whether some of the columns that form a key may be empty. */
   readonly partialKeys?: boolean | undefined
@@ -59,8 +67,8 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
 /** The maximum number of warnings about items that resemble a line of an export, but are stored whole. */
 const LOOKALIKES_NAMED_MAX = 5
 
-/** The names of fields that probably identify an item, best first. They are only used to suggest a `--key-field`. */
-const ID_FIELDS = [/^\s*key\s*$/i, /^_?id$/i, /^(uu|gu)id$/i, /[a-z](_id|Id|ID)$/, /^(code|slug|sku|email|name)$/i]
+/** How deep and how many fields are searched for one that can be suggested as the key. */
+const SUGGESTED = { depthMax: 4, fieldsMax: 200 }
 
 /**
  * Yields an entry for each item of the input. Throws a CommandError before the first entry if the input cannot be read
@@ -73,16 +81,15 @@ export async function* readRecords(
 ): AsyncGenerator<Entry, void> {
   const { rule } = options
   let position = 0
-  let hasNoticed = false
+  let isFirst = true
   let lookalikes = 0
   for await (const item of await itemsOf(new ByteWindow(toUtf8(chunks, options.encoding, notify)), options, notify)) {
-    const conversion = item.type === 'item' && !item.isRow && position === 0 ? conversionAdvice(item.value) : null
-    if (conversion !== null) notify(conversion)
-    if (item.type === 'item' && rule === null && !hasNoticed && !hasKey(item, rule)) {
-      hasNoticed = true
-      notify(
-        `line ${item.line} has no "key", so its position (${position}) is its key, as for all such items${conversion === null ? keyAdvice(item) : ''}`,
-      )
+    if (isFirst && item.type === 'item' && !item.isRow) {
+      isFirst = false
+      const conversion = conversionAdvice(item.value)
+      if (rule === null && (conversion !== null || !hasKey(item, rule)))
+        throw needsOption(conversion ?? `line ${item.line} has no field "key"; ${keyAdvice(item)}`)
+      if (conversion !== null) notify(conversion)
     }
     const entry = entryOf(item, position++, options)
     if (
@@ -107,17 +114,41 @@ function entryOf(item: Item | BadItem, position: number, { rule, partialKeys }: 
   try {
     return { type: 'record', label, line: item.line, record: toRecord(item, position, rule, partialKeys) }
   } catch (error) {
-    if (error instanceof ItemError) return { type: 'bad', label, line: item.line, reason: error.message }
-    throw error
+    if (!(error instanceof ItemError)) throw error
+    const advice = error instanceof KeyFieldError ? `; ${keyAdvice(item)}` : ''
+    return { type: 'bad', label, line: item.line, reason: error.message + advice }
   }
 }
 
-/** Suggests a `--key-field` for an item without a key. The result ends a warning, and may be empty. */
-function keyAdvice({ value }: Item): string {
-  const names = [...jsonObject(value).keys()]
-  const likely = ID_FIELDS.map((pattern) => names.find((name) => pattern.test(name))).find((name) => name !== undefined)
-  if (likely !== undefined) return `; to use the field ${quote(likely)}, add --key-field ${shellWord(likely)}`
-  return names.length === 0 ? '' : `; --key-field takes one of ${names.slice(0, 20).map(quote).join(', ')}`
+/** Suggests a key option, after trying it on the item. */
+function keyAdvice(item: Item): string {
+  const works = (option: string): boolean => {
+    try {
+      return toRecord(item, 0, ruleOfFields(option.split(','))).key !== ''
+    } catch (error) {
+      if (error instanceof ItemError) return false
+      throw error
+    }
+  }
+  const paths = [...pathsIn(item.value, SUGGESTED.depthMax).take(SUGGESTED.fieldsMax)]
+  const usable = paths.map((path) => path.join('.')).filter(works)
+  const names = paths.toSorted((a, b) => a.length - b.length)
+  const ids = ID_FIELDS.flatMap((pattern) => names.filter((path) => pattern.test(path.at(-1) ?? '')))
+  // In the exports of MongoDB and DynamoDB an id is an object, such as {"$oid": "…"}, whose members make the key.
+  const partsOf = (id: string): string => usable.filter((name) => name === id || name.startsWith(`${id}.`)).join()
+  const likely = ids.map((path) => partsOf(path.join('.'))).find(works)
+  if (likely !== undefined) return `to take the key from the item, use --key-field ${shellWord(likely)}`
+  if (usable.length === 0) return 'to number the items, use --key-position'
+  const fields = usable.slice(0, 20).map(shellWord).join(', ')
+  return `give --key-field one or more of the fields ${fields}, or number the items with --key-position`
+}
+
+/** The paths of an object's fields, and of the fields in those, down to `depth` levels. */
+function* pathsIn(value: unknown, depth: number): Generator<readonly string[], undefined> {
+  for (const [name, member] of depth > 0 ? jsonObject(value) : []) {
+    yield [name]
+    for (const path of pathsIn(member, depth - 1)) yield [name, ...path]
+  }
 }
 
 /** Starts the reader for JSON or for tables. The options decide between them, or else `isTable` does. */
@@ -132,7 +163,7 @@ async function itemsOf(
   const wantsTable =
     format === 'csv' || format === 'tsv' || (delimiter ?? quoting ?? headerLine ?? columns ?? shortRows) !== undefined
   if (wantsJson && wantsTable) throw needsOption('options for JSON and options for CSV cannot be combined')
-  if (wantsTable || (!wantsJson && (await isTable(window, named)))) {
+  if (wantsTable || (!wantsJson && (await isTable(window, named, rule)))) {
     const table = {
       delimiter: delimiter ?? (format === 'tsv' ? '\t' : undefined),
       likelyDelimiter: named === 'tsv' ? '\t' : undefined,
@@ -153,7 +184,7 @@ async function itemsOf(
  * `named` is the format that the file's extension suggests. Extensions are often wrong, so content that looks like JSON
  * objects overrules it.
  */
-async function isTable(window: ByteWindow, named: Format | undefined): Promise<boolean> {
+async function isTable(window: ByteWindow, named: Format | undefined, rule: KeyRule): Promise<boolean> {
   const isNamedTable = named === 'csv' || named === 'tsv'
   // A pipe may be slow to deliver a whole sample, so first try to recognize JSON by its opening bracket.
   await window.fillTo(1)
@@ -167,7 +198,7 @@ async function isTable(window: ByteWindow, named: Format | undefined): Promise<b
     throw needsOption('the input looks like XML or HTML; import reads JSON, JSON Lines, CSV and TSV')
   const lines = text.split(/[\r\n]+/, 20).filter((line) => line.trim() !== '')
   if (lines.some((line) => /^\s*(?:\{\s*"|[[{]\s*$|\[\s*\{)/.test(line))) return false
-  return lines.some((line) => parseJson(line) === undefined) && (await looksLikeTable(sample))
+  return lines.some((line) => parseJson(line) === undefined) && (await looksLikeTable(sample, fieldsOfRule(rule)))
 }
 
 /**
@@ -192,7 +223,7 @@ async function* unlessWrapper(
     throw needsOption(
       'the input is a backup, which holds several buckets; load it with "quorate restore", and add --unverified if it was unpacked',
     )
-  } else if (isNamedLines || hasKey(first, rule)) yield first
+  } else if (isNamedLines || (rule !== 'position' && hasKey(first, rule))) yield first
   else {
     const { value: second } = await items.next()
     if (second === undefined) throw needsOption(conversionAdvice(first.value) ?? wrapperAdvice(first, rule))
@@ -202,15 +233,15 @@ async function* unlessWrapper(
 }
 
 /** The error message for a wrapper, which lists the options for each way to read it. */
-function wrapperAdvice({ value }: Item, rule: KeyRule): string {
-  const field = arrayFieldOf(value, 3)
+function wrapperAdvice(item: Item, rule: KeyRule): string {
+  const field = arrayFieldOf(item.value, 3)
   const readings = [
     ...(field === undefined ? [] : [`to import the array in ${quote(field)}, add --items-field ${shellWord(field)}`]),
     `to import each of its members as a key and a value, ${rule === null ? 'add' : 'replace the key option by'} --entries`,
-    ...(rule === null ? ['to store it as one item, add --format jsonl'] : []),
+    `to store it as one item, add --format jsonl${rule === 'position' ? '' : `, and ${keyAdvice(item)}`}`,
   ]
   const wanted = (fieldsOfRule(rule) ?? ['key']).map(quote).join(' and ')
-  return `the input is a single JSON object without the field ${wanted}: ${readings.join('; ')}`
+  return `the input is a single JSON object${wanted && ` without the field ${wanted}`}: ${readings.join('; ')}`
 }
 
 /**

@@ -1,18 +1,18 @@
-// Finds keys that occur twice in an input, in bounded memory: an open-addressing table of 64-bit hashes and lines.
+// Finds keys that occur twice in an input, in bounded memory: an open-addressing table of 64-bit hashes.
 
 import { hash64 } from '../../../core/hash64.ts'
 
 /**
- * The most keys that the table remembers, which takes 24 MiB. Later keys are compared with these, but not with each
+ * The most keys that the table remembers, which takes 32 MiB. Later keys are compared with these, but not with each
  * other.
  */
 export const SEEN_KEYS_MAX = 1_500_000
 
-const WORDS = 3
+const WORDS = 4
 const LOAD_MAX = 0.75
 
 export class SeenKeys {
-  /** Each slot holds the two halves of a hash and a line. Line 0 marks a free slot. */
+  /** Each slot holds the two halves of a hash, a line and a checksum. Line 0 marks a free slot. */
   #table = new Uint32Array(1024 * WORDS)
   #size = 0
 
@@ -20,14 +20,14 @@ export class SeenKeys {
     return this.#size === SEEN_KEYS_MAX
   }
 
-  /** Returns the line on which the key first occurred, or null if it is new. */
-  add(key: string, line: number): number | null {
+  /** Returns the line and the value's checksum with which the key first occurred, or null if it is new. */
+  add(key: string, line: number, checksum: number): { readonly line: number; readonly checksum: number } | null {
     const { hi, lo } = hash64(key)
     const slot = this.#slotOf(hi, lo)
     const earlier = this.#table[slot + 2] ?? 0
-    if (earlier !== 0) return earlier
+    if (earlier !== 0) return { line: earlier, checksum: this.#table[slot + 3] ?? 0 }
     if (this.isFull) return null
-    this.#table.set([hi, lo, line], slot)
+    this.#table.set([hi, lo, line, checksum], slot)
     if (++this.#size * WORDS > this.#table.length * LOAD_MAX) this.#grow()
     return null
   }

@@ -1,16 +1,17 @@
 // Works out the layout of a CSV or TSV file from a sample of its start: the delimiter, the header row, and the names of
-// the columns. A spreadsheet may have title rows above its header, so the header need not be the first row.
+// the columns.
 //
-// The sample is parsed once with each possible delimiter, and each result is a `Reading`. A row that contains the names
-// of the key's columns is the strongest evidence for both the delimiter and the header. Without such a row, the number
-// of cells in the rows decides. Where two choices are equally good, an error asks the user for an option.
+// A first row of plain words looks just like a header, so its content proves nothing. The key decides instead: the
+// header is the first row that names the key's columns, with whichever delimiter reveals them. If the key has no
+// columns, the user must name the header.
 
 import { isUtf8 } from 'node:buffer'
 import { shellWord } from '../../../support/shell-word.ts'
 import { quote } from '../../command/text.ts'
-import { type Header, headerWarning, IF_NO_HEADER } from './header-messages.ts'
-import { needsOption, NOT_DECODABLE, type Notify } from './item.ts'
-import { type Dialect, type Quoting, type Row, sampleRows } from './table-rows.ts'
+import { ID_FIELDS, needsOption, NOT_DECODABLE } from './item.ts'
+import { type Dialect, LINE_BREAK, type Quoting, type Row, sampleRows, whyQuotesAreInDoubt } from './table-rows.ts'
+
+export type Header = Pick<Row, 'line' | 'cells'>
 
 export interface TableOptions {
   readonly delimiter?: string | undefined
@@ -21,7 +22,7 @@ export interface TableOptions {
   readonly headerLine?: number | undefined
   /** Names that replace the header's. Without `headerLine`, the file has no header. */
   readonly columns?: readonly string[] | undefined
-  /** The names of the columns that form the key. If this is null, the column `key` does, if the table has one. */
+  /** The names of the columns that form the key. Null stands for the column `key`, and none for the row's position. */
   readonly keyColumns: readonly string[] | null
   /** Whether cells that are missing at the end of a row count as empty. */
   readonly shortRows?: boolean | undefined
@@ -37,52 +38,53 @@ export interface TableLayout {
 }
 
 const DELIMITERS = [',', ';', '\t', '|']
-/** The search for the header covers this many non-empty rows. */
-const TITLE_ROWS_MAX = 20
-const NUMBER = /^[-+]?\d[\d.,]*$/
+/** How many rows are searched for the header. Few files need the second, slower search. */
+const ROWS_MAX = { first: 200, second: 10_000 }
+/** `#1` is more likely the number of an order. */
+const COMMENT = /^\s*(?:#(?!\d)|\/\/)/
 
 /** The sample as it is parsed with one possible delimiter. */
 interface Reading {
   readonly delimiter: string
-  /** The number of the first line that has text, even if that line is not a valid row. */
-  readonly firstLine: number | undefined
   /** The rows that are not empty. */
   readonly rows: readonly Row[]
   /** The most common number of cells in a row. */
   readonly width: number
   /** The number of rows that have `width` cells. */
   readonly regular: number
-  /** The first row that contains the names of all the key's columns, and so is probably the header. */
+  /** The first row that names all the key's columns. */
   readonly keyed: Row | undefined
 }
 
-/** Whether some delimiter splits the sample's typical row into several cells, or reveals a column named `key`. */
-export async function looksLikeTable(sample: Buffer): Promise<boolean> {
-  const readings = await Promise.all(DELIMITERS.map((one) => readingOf(sample, 1, one, { keyColumns: null })))
-  return readings.some(({ width, keyed }) => width > 1 || keyed !== undefined)
+/** Whether some delimiter splits the sample's typical row into several cells, or reveals the key's columns. */
+export async function looksLikeTable(sample: Buffer, keyColumns: TableOptions['keyColumns']): Promise<boolean> {
+  return (await readingsOf(sample, 1, { keyColumns })).some(({ width, keyed }) => width > 1 || keyed !== undefined)
 }
 
 /**
  * Determines the layout from `sample`, which starts at line number `line` and ends with a whole line. Returns null if
  * the sample has no rows.
  */
-export async function layoutOf(
-  sample: Buffer,
-  line: number,
-  options: TableOptions,
-  notify: Notify,
-): Promise<TableLayout | null> {
-  const delimiters = options.delimiter === undefined ? DELIMITERS : [options.delimiter]
-  const reading = bestOf(await Promise.all(delimiters.map((one) => readingOf(sample, line, one, options))), options)
-  if (reading.rows.length === 0) return null
+export async function layoutOf(sample: Buffer, line: number, options: TableOptions): Promise<TableLayout | null> {
+  const readings = await readingsOf(sample, line, options)
+  const reading = byHeader(readings) ?? byWidth(readings, options)
+  const { delimiter, rows } = reading
+  if (rows.length === 0) return null
   const header = headerOf(reading, options)
-  if (header !== null && options.headerLine === undefined && header.line !== reading.firstLine)
-    notify(
-      `the header is taken from line ${header.line}, and the text above it is skipped; --header-line changes that; ${IF_NO_HEADER}`,
-    )
+  const names = options.columns ?? (header === null ? [] : namesIn(header))
   if (header !== null && options.columns === undefined && !isUtf8(header.bytes))
     throw needsOption(`line ${header.line}: ${NOT_DECODABLE}`)
-  const names = options.columns ?? header?.cells.slice(0, usedWidth(header)).map((cell) => cell.trim()) ?? []
+  if (missingColumn(names, options) !== undefined) throw needsKey(names, header, reading, options)
+  if (header !== null && options.headerLine === undefined) {
+    const above = sample.toString().split(LINE_BREAK, header.line - line)
+    const cellsOf = (text: string, at: number): readonly string[] =>
+      rows.find((row) => row.line === line + at)?.cells ?? text.split(delimiter)
+    const at = above.findIndex((text, index) => looksLikeRow(cellsOf(text, index), names.length, options))
+    if (at >= 0)
+      throw needsHeader(
+        `line ${line + at} looks like a row, but is above line ${header.line}, which names the key's columns; to skip all that is above, give --header-line ${header.line}`,
+      )
+  }
   const twice = names.find((name, at) => name !== '' && names.indexOf(name) < at)
   if (twice !== undefined) {
     const flaw = `has the duplicate column ${quote(twice)}; rename one`
@@ -90,18 +92,16 @@ export async function layoutOf(
     const advice = `name all columns with --columns a,b,… --header-line ${header.line}`
     throw needsHeader(`the header on line ${header.line} ${flaw}, or ${advice}`)
   }
-  if (header !== null && options.headerLine === undefined) {
-    const wanted = header === reading.keyed ? (options.keyColumns ?? ['key']) : []
-    const keyCells = wanted.flatMap((name) => names[columnOf(names, name)] ?? [])
-    // If the row names the key's columns, the others may well be named by a date or number.
-    const warning = headerWarning({ line: header.line, cells: keyCells.length > 0 ? keyCells : names })
-    if (warning !== null) notify(warning)
+  // The reader checks each row too, but by then it has passed on the earlier ones.
+  for (const row of options.quoting === undefined ? rows : []) {
+    const doubt = row.line < (header?.line ?? 0) ? null : whyQuotesAreInDoubt(row, delimiter, names.length)
+    if (doubt !== null) throw needsOption(`line ${row.line}: ${doubt}`)
   }
   if (header !== null) options.onHeader?.({ line: header.line, cells: header.cells })
   // A header written as "a, b, c" shows that the spaces around delimiters are padding, and not part of the cells.
-  const laterCells = header?.bytes.toString().trim().split(reading.delimiter).slice(1, names.length) ?? []
+  const laterCells = header?.bytes.toString().trim().split(delimiter).slice(1, names.length) ?? []
   const isPadded = laterCells.length > 0 && laterCells.every((cell) => cell.startsWith(' '))
-  return { dialect: { delimiter: reading.delimiter, quoting: options.quoting ?? 'double', isPadded }, header, names }
+  return { dialect: { delimiter, quoting: options.quoting ?? 'double', isPadded }, header, names }
 }
 
 /**
@@ -117,26 +117,50 @@ export function columnOf(names: readonly string[], wanted: string): number {
 
 /** The error for a header that is missing or in doubt. */
 export function needsHeader(message: string): Error {
-  return needsOption(`${message}; ${IF_NO_HEADER}`)
+  return needsOption(`${message}; if the file has no header, give --columns a,b,… without --header-line`)
 }
 
 /** The number of cells up to the last one that is not blank. */
-export function usedWidth({ cells }: Row): number {
+export function usedWidth({ cells }: Pick<Row, 'cells'>): number {
   return cells.findLastIndex((cell) => cell.trim() !== '') + 1
 }
 
-async function readingOf(sample: Buffer, line: number, delimiter: string, options: TableOptions): Promise<Reading> {
-  const { quoting = 'double', headerLine = 0 } = options
-  const all = await sampleRows(sample, line, { delimiter, quoting, isPadded: true }, headerLine)
-  const filled = all.filter((row) => row.type === 'bad' || usedWidth(row) > 0)
-  const rows = filled.filter((row) => row.type === 'row')
-  const wanted = options.keyColumns ?? ['key']
-  const keyed = rows.slice(0, options.headerLine === undefined ? TITLE_ROWS_MAX : 1).find(({ cells }) => {
-    const names = cells.map((cell) => cell.trim())
-    return wanted.length > 0 && wanted.every((name) => columnOf(names, name) >= 0)
-  })
-  const [width, regular] = mostCommon(rows.map(({ cells }) => cells.length))
-  return { delimiter, firstLine: filled[0]?.line, rows, width, regular, keyed }
+function namesIn(row: Row): string[] {
+  return row.cells.slice(0, usedWidth(row)).map((cell) => cell.trim())
+}
+
+function missingColumn(names: readonly string[], { keyColumns }: TableOptions): string | undefined {
+  return (keyColumns ?? ['key']).find((name) => columnOf(names, name) < 0)
+}
+
+function isComment({ cells }: Pick<Row, 'cells'>): boolean {
+  return COMMENT.test(cells[0] ?? '')
+}
+
+/** A spreadsheet pads a title to the table's width, but fills only one cell, or a label such as "Date:" and its value. */
+function looksLikeRow(cells: readonly string[], columns: number, { shortRows = false }: TableOptions): boolean {
+  const filled = cells.filter((cell) => cell.trim() !== '')
+  const fits = usedWidth({ cells }) <= columns && (cells.length >= columns || shortRows)
+  return fits && filled.length >= Math.min(2, columns) && !isComment({ cells }) && !filled[0]?.endsWith(':')
+}
+
+async function readingsOf(sample: Buffer, line: number, options: TableOptions): Promise<Reading[]> {
+  const { quoting = 'double', headerLine, columns, keyColumns, likelyDelimiter = ',' } = options
+  const delimiters = options.delimiter === undefined ? new Set([likelyDelimiter, ...DELIMITERS]) : [options.delimiter]
+  const isKeyed = columns === undefined && keyColumns?.length !== 0
+  const read = async (delimiter: string, rowsMax: number): Promise<Reading> => {
+    const all = await sampleRows(sample, line, { delimiter, quoting, isPadded: true }, headerLine ?? 0, rowsMax)
+    const rows = all.filter((row) => usedWidth(row) > 0)
+    const candidates = isKeyed ? rows.slice(0, headerLine === undefined ? undefined : 1) : []
+    const naming = candidates.filter((row) => missingColumn(namesIn(row), options) === undefined)
+    // A comment may list the columns above the header, but a header may also begin with "#".
+    const keyed = naming.find((row) => !isComment(row)) ?? naming[0]
+    const [width, regular] = mostCommon(rows.filter((row) => !isComment(row)).map(({ cells }) => cells.length))
+    return { delimiter, rows, width, regular, keyed }
+  }
+  const readings = await Promise.all([...delimiters].map((one) => read(one, ROWS_MAX.first)))
+  if (!isKeyed || readings.some(({ keyed }) => keyed !== undefined && !isComment(keyed))) return readings
+  return Promise.all([...delimiters].map((one) => read(one, ROWS_MAX.second)))
 }
 
 /** Returns the most common value and how often it occurs. The greater value wins a tie. */
@@ -145,20 +169,23 @@ function mostCommon(values: readonly number[]): readonly [number, number] {
   return counts.toSorted((a, b) => b[1] - a[1] || b[0] - a[0])[0] ?? [0, 0]
 }
 
+/** Chooses the delimiter that reveals the key's columns first. A comment counts only if no other row names them. */
+function byHeader(readings: readonly Reading[]): Reading | undefined {
+  const rank = ({ keyed }: Reading): number => (keyed === undefined ? 0 : keyed.line + (isComment(keyed) ? 1e6 : 0))
+  const cells = ({ keyed }: Reading): number => keyed?.cells.length ?? 0
+  return readings.filter(cells).toSorted((a, b) => rank(a) - rank(b) || cells(b) - cells(a))[0]
+}
+
 /**
- * Chooses the delimiter. A reading that fits the known column names beats all that do not: it has a row of several
- * cells with the key's columns, or as many columns as `--columns` names. Next, the reading with the most rows of equal
- * width wins. A tie goes to `likelyDelimiter`, or without one to the tab, or to the comma if no delimiter splits
- * anything. Any other tie throws.
+ * Chooses the delimiter that gives as many columns as `--columns` names, and next the most rows of equal width. A tie
+ * goes to `likelyDelimiter`, or without one to the tab, or to the comma if no delimiter splits anything. Any other tie
+ * throws.
  */
-function bestOf(readings: readonly Reading[], { likelyDelimiter, columns }: TableOptions): Reading {
-  const score = ({ keyed, width, regular, rows }: Reading): number => {
-    const isNamed = columns === undefined ? (keyed?.cells.length ?? 0) > 1 : columns.length === width
-    // `regular` includes the header, which decides against a comma that splits only decimal numbers: names have no
-    // decimal commas. A delimiter that splits the first row but not the typical one scores just above zero.
-    const splits = width > 1 ? regular : (rows[0]?.cells.length ?? 0) > 1 ? 0.5 : 0
-    return (isNamed ? 1e6 : 0) + splits
-  }
+function byWidth(readings: readonly Reading[], { likelyDelimiter, columns }: TableOptions): Reading {
+  // `regular` includes the header, which decides against a comma that splits only decimal numbers: names have no
+  // decimal commas. A delimiter that splits the first row but not the typical one scores just above zero.
+  const score = ({ width, regular, rows }: Reading): number =>
+    (columns?.length === width ? 1e6 : 0) + (width > 1 ? regular : (rows[0]?.cells.length ?? 0) > 1 ? 0.5 : 0)
   const top = Math.max(...readings.map(score))
   const best = readings.filter((reading) => score(reading) === top)
   const likely = best.find(({ delimiter }) => delimiter === (likelyDelimiter ?? (top > 0 ? '\t' : ',')))
@@ -171,37 +198,25 @@ function bestOf(readings: readonly Reading[], { likelyDelimiter, columns }: Tabl
   )
 }
 
-/**
- * Chooses the header row, or returns null if the file has none. `--header-line` decides if it is given. Otherwise the
- * header is the row that names the key's columns, or the first row that is as wide as the typical row; narrower rows
- * above it are titles. Throws if the choice is in doubt.
- */
-function headerOf({ rows, keyed }: Reading, { headerLine, columns, keyColumns }: TableOptions): Row | null {
-  const [first] = rows
+/** Returns null if the file has no header. If no row names the key's columns, the result only serves the message. */
+function headerOf({ rows, keyed, width }: Reading, { headerLine, columns, keyColumns }: TableOptions): Row | null {
   if (headerLine !== undefined) {
-    if (first?.line === headerLine) return first
+    if (rows[0]?.line === headerLine) return rows[0]
     throw needsHeader(`--header-line: no row with column names starts on line ${headerLine}`)
   }
-  if (columns !== undefined || first === undefined) return null
-  const [width] = mostCommon(rows.map(usedWidth))
-  const filled = (row: Row): number => row.cells.filter((cell) => cell.trim() !== '').length
-  const isWide = (row: Row): boolean => usedWidth(row) >= width && (filled(row) > 1 || rows.every((r) => filled(r) < 2))
-  const at = Math.max(0, rows.slice(0, TITLE_ROWS_MAX).findIndex(isWide))
-  const header = rows[at] ?? first
-  const followsGap = (row: Row): boolean => row.line > (rows[rows.indexOf(row) - 1]?.line ?? 0) + 1
-  // Unless the user named the key's columns, a cell "key" below the first wide row is more likely to be data. It still
-  // marks the header if its row follows a gap, such as an empty line.
-  if (keyed !== undefined && (keyColumns !== null || keyed.line <= header.line || followsGap(keyed))) return keyed
-  if (keyed !== undefined && rows.indexOf(keyed) === at + 1 && keyed.cells[0]?.trim() === 'key') {
-    const advice = `name it with --header-line ${header.line} or --header-line ${keyed.line}`
-    throw needsHeader(`the header may be line ${header.line}, or line ${keyed.line} below a title; ${advice}`)
-  }
-  if (rows.slice(0, at).some((row) => filled(row) > 1) && !followsGap(header)) {
-    const advice = `name the header with --header-line ${first.line} or --header-line ${header.line}`
-    throw needsHeader(`line ${first.line} has fewer cells than the rows below it, so it may be a title; ${advice}`)
-  }
-  const number = header.cells.find((cell) => NUMBER.test(cell.trim()))
-  if (number === undefined) return header
-  const advice = `if it is one, give --header-line ${header.line}`
-  throw needsHeader(`line ${header.line} holds the number ${quote(number)}, so it may not be a header; ${advice}`)
+  if (columns !== undefined) return null
+  if (keyColumns?.length === 0)
+    throw needsHeader('--key-position cannot tell a header from a row; give the line of the header with --header-line')
+  return keyed ?? rows.find((row) => !isComment(row) && usedWidth(row) >= width) ?? rows[0] ?? null
+}
+
+function needsKey(names: readonly string[], header: Row | null, { rows }: Reading, options: TableOptions): Error {
+  const flaw = `has no column ${quote(missingColumn(names, options) ?? '')}, only ${names.slice(0, 20).map(quote).join(', ')}`
+  const { cells = [] } = rows.find(({ line }) => line > (header?.line ?? 0)) ?? {}
+  const usable = names.filter((name, at) => !name.includes(',') && /[^\s.]/.test(cells[at] ?? ''))
+  const [likely] = ID_FIELDS.flatMap((pattern) => usable.filter((name) => pattern.test(name)))
+  const advice = `name the key's columns with --key-field${likely === undefined ? '' : ` ${shellWord(likely)}`}`
+  if (header === null || options.columns !== undefined) return needsOption(`--columns ${flaw}; ${advice}`)
+  const others = `number the rows with --key-position --header-line ${header.line}, or check --delimiter`
+  return needsHeader(`no header names the key: line ${header.line} ${flaw}; ${advice}, ${others}`)
 }

@@ -4,10 +4,8 @@ import { isUtf8 } from 'node:buffer'
 import { counted, quote } from '../../command/text.ts'
 import { type ByteWindow, CARRIAGE_RETURN, isLineBreak } from './byte-window.ts'
 import { type BadItem, type Item, NOT_DECODABLE, type Notify } from './item.ts'
-import { IF_NO_HEADER } from './header-messages.ts'
-import { SpanningCells } from './spanning-cells.ts'
 import { columnOf, layoutOf, needsHeader, type TableOptions, usedWidth } from './table-layout.ts'
-import { type Dialect, readRows, type Row } from './table-rows.ts'
+import { type Dialect, readRows, type Row, whyQuotesAreInDoubt } from './table-rows.ts'
 
 const SAMPLE_BYTES = 256 * 1024
 /** Excel's way to name the delimiter. A spreadsheet that saves the file again may quote or pad it. */
@@ -32,36 +30,27 @@ export async function* readTable(
   const [sepLine, declared] = SEP_LINE.exec((await sampleOf(window)).toString('utf8', 0, 4096)) ?? []
   if (sepLine !== undefined) window.consume(Buffer.byteLength(sepLine))
   const delimiter = options.delimiter ?? declared
-  const layout = await layoutOf(await sampleOf(window), window.line, { ...options, delimiter }, notify)
+  const layout = await layoutOf(await sampleOf(window), window.line, { ...options, delimiter })
   const usual: Dialect = { delimiter: delimiter ?? ',', quoting: options.quoting ?? 'double', isPadded: false }
   const {
     dialect = usual,
     header = null,
     names = options.headerLine === undefined ? (options.columns ?? []) : [],
   } = layout ?? {}
-  const missing = names.length > 0 && options.keyColumns?.find((name) => columnOf(names, name) < 0)
-  if (typeof missing === 'string') {
-    const advice = 'check --key-field, or name the header with --header-line or the delimiter with --delimiter'
-    throw needsHeader(`the table has no column ${quote(missing)}, only ${names.map(quote).join(', ')}; ${advice}`)
-  }
   while (header !== null && window.line < header.line) await window.skipLine()
-  const table = new Table(names, options, notify)
-  const spanning = new SpanningCells(dialect.delimiter, names.length, notify)
+  const table = new Table(names, dialect.delimiter, options, notify)
   let isBelowHeader = header === null
   let last: Row | null = null
   for await (const row of readRows(window, dialect)) {
-    if (row.type === 'row' && options.quoting === undefined) spanning.inspect(row)
     if (!isBelowHeader) {
       isBelowHeader = true
       if (row.type === 'bad') yield row
     } else if (row.type === 'bad') yield row
     else if (isEmpty(row)) continue
-    else if (header !== null && repeats(row, header))
-      notify(`line ${row.line} repeats the header and is skipped; ${IF_NO_HEADER}`)
+    else if (header !== null && repeats(row, header)) notify(`line ${row.line} repeats the header and is skipped`)
     else if (names.length === 0) throw needsHeader('the start of the table has no header; name it with --header-line')
     else yield table.itemOf((last = row))
   }
-  spanning.finish()
   if (last !== null && TOTAL.test(last.cells.find((cell) => cell.trim() !== '') ?? ''))
     notify(`line ${last.line} looks like a row of totals, but is read like any other row`)
 }
@@ -86,10 +75,17 @@ class Table {
   readonly #keyColumns: readonly number[]
   readonly #ownKey: number
   readonly #shortRows: boolean
+  /** The delimiter, unless `--quote` has settled what quotes mean. */
+  readonly #doubtedDelimiter: string | null
   readonly #notify: Notify
   readonly #noticed = new Set<string>()
 
-  constructor(names: readonly string[], { keyColumns, shortRows = false }: TableOptions, notify: Notify) {
+  constructor(
+    names: readonly string[],
+    delimiter: string,
+    { keyColumns, quoting, shortRows = false }: TableOptions,
+    notify: Notify,
+  ) {
     this.#names = names
     this.#fields = names.map((name, at) => {
       let field = name || `column${at + 1}`
@@ -99,6 +95,7 @@ class Table {
     this.#ownKey = keyColumns === null ? columnOf(names, 'key') : -1
     this.#keyColumns = keyColumns?.map((name) => columnOf(names, name)) ?? [this.#ownKey]
     this.#shortRows = shortRows
+    this.#doubtedDelimiter = quoting === undefined ? delimiter : null
     this.#notify = notify
   }
 
@@ -134,8 +131,10 @@ class Table {
   #flawOf(row: Row): string | null {
     const columns = this.#names.length
     if (!isUtf8(row.bytes)) return NOT_DECODABLE
+    const doubt = this.#doubtedDelimiter && whyQuotesAreInDoubt(row, this.#doubtedDelimiter, columns)
+    if (doubt) return doubt
     if (usedWidth(row) > columns)
-      return `it has ${usedWidth(row)} cells, but the table has ${counted(columns, 'column')}; a cell that holds the delimiter needs quotes`
+      return `it has ${usedWidth(row)} cells, but the table has ${counted(columns, 'column')}; quote a cell that holds the delimiter, or check --header-line`
     if (row.cells.length < columns && !this.#shortRows)
       return `it has only ${row.cells.length} of ${columns} cells; --short-rows reads the missing ones as empty`
     return null

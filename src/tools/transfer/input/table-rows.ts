@@ -23,7 +23,8 @@ export interface Row {
   readonly bytes: Buffer
 }
 
-const SAMPLE_ROWS_MAX = 200
+export const LINE_BREAK: RegExp = /\r\n?|\n/
+
 /** How much the parser gets at once, unless a single row is longer. */
 const SLICE_BYTES = 64 * 1024
 
@@ -50,21 +51,38 @@ export async function* readRows(window: ByteWindow, dialect: Dialect): AsyncGene
   }
 }
 
-/** Parses the first rows of `sample` from line `fromLine` on. `line` is the number of the sample's first line. */
+/** Returns the valid ones among the first `rowsMax` rows from line `fromLine` on. `sample` starts at line `line`. */
 export async function sampleRows(
   sample: Buffer,
   line: number,
   dialect: Dialect,
   fromLine: number,
-): Promise<(Row | BadItem)[]> {
+  rowsMax: number,
+): Promise<Row[]> {
   const window = new ByteWindow(ReadableStream.from([sample]))
   window.line = line
   while (window.line < fromLine && (await window.fillTo(1))) await window.skipLine()
   const rows: (Row | BadItem)[] = []
   for await (const row of readRows(window, dialect)) {
-    if (rows.push(row) === SAMPLE_ROWS_MAX) break
+    if (rows.push(row) === rowsMax) break
   }
-  return rows
+  return rows.filter((row) => row.type === 'row')
+}
+
+/**
+ * Says why a quoted cell may have swallowed rows, or returns null. Spreadsheets quote TSV and databases do not, so a
+ * cell may begin with a quote that is part of its text. With other delimiters, quoting is the rule, and it is in doubt
+ * only if each line would be a row by itself. Two lines of an address often have that many commas by chance.
+ */
+export function whyQuotesAreInDoubt({ cells, bytes }: Row, delimiter: string, columns: number): string | null {
+  if (!cells.some((cell) => LINE_BREAK.test(cell))) return null
+  const lines = bytes
+    .toString()
+    .split(LINE_BREAK)
+    .filter((line) => line !== '')
+  const areRows = columns > 1 && lines.every((line) => line.split(delimiter).length === columns)
+  if (delimiter !== '\t' && !(areRows && lines.length > (delimiter === ',' ? 2 : 1))) return null
+  return 'a quote joins several lines into one cell; add --quote none if they are rows, or --quote double if the file quotes its cells'
 }
 
 /** Reads one line in which a quote stands inside a cell without quotes, as in `5" disk`. */

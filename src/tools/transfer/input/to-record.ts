@@ -14,12 +14,15 @@ import { columnOf } from './table-layout.ts'
 
 /**
  * How to form an item's key: literal text and field names in alternation, beginning and ending with text. `user/{id}`
- * is `['user/', 'id', '']`. With null, the key is the item's own, or else its position in the input.
+ * is `['user/', 'id', '']`. With null, the key is the item's own.
  */
-export type KeyRule = readonly string[] | null
+export type KeyRule = readonly string[] | 'position' | null
 
 /** Says what is wrong with one item. */
 export class ItemError extends Error {}
+
+/** The field that should hold an item's key is missing, or is neither text nor a number. */
+export class KeyFieldError extends ItemError {}
 
 const JSON_TYPE = 'application/json'
 const VALUE_FIELDS = ['text', 'base64', 'value'] as const
@@ -37,10 +40,10 @@ export function ruleOfTemplate(template: string): KeyRule {
 }
 
 export function fieldsOfRule(rule: KeyRule): readonly string[] | null {
-  return rule?.filter((_, at) => at % 2 === 1) ?? null
+  return rule === 'position' ? [] : (rule?.filter((_, at) => at % 2 === 1) ?? null)
 }
 
-/** Whether the item has what the rule needs. If a null rule finds nothing, the key is the item's position. */
+/** Whether the item has the fields that the rule names. */
 export function hasKey(item: Item, rule: KeyRule): boolean {
   if (rule === null) return item.key !== undefined || (!item.isRow && isRecord(item.value) && 'key' in item.value)
   return fieldsOfRule(rule)?.every((name) => fieldOf(item, name) !== undefined) === true
@@ -124,16 +127,17 @@ function refuseExportWithoutValue(fields: JsonObject): void {
 }
 
 function keyOf(item: Item, position: number, rule: KeyRule): string {
+  if (rule === 'position') return String(position)
   if (rule !== null) return rule.map((part, at) => (at % 2 === 0 ? part : keyText(item, part))).join('')
-  return item.key ?? (hasKey(item, null) ? keyText(item, 'key') : String(position))
+  return item.key ?? keyText(item, 'key')
 }
 
 function keyText(item: Item, name: string): string {
   const field = fieldOf(item, name)
-  if (field === undefined) throw new ItemError(`it has no field ${quote(name)}`)
+  if (field === undefined) throw new KeyFieldError(`it has no field ${quote(name)}`)
   const { value, path } = field
   if (typeof value === 'string' || typeof value === 'boolean') return String(value)
-  if (typeof value !== 'number') throw new ItemError(`its field ${quote(name)} is neither text nor a number`)
+  if (typeof value !== 'number') throw new KeyFieldError(`its field ${quote(name)} is neither text nor a number`)
   // Parsing may have rounded the number, and two keys would then collide.
   return path.reduce((bytes, part) => memberOf(bytes, part) ?? bytes, item.bytes).toString()
 }

@@ -15,7 +15,7 @@ export interface Finding {
 }
 
 /**
- * A replica that has not heard from its primary for longer than this gets a warning. By default, a primary pings its
+ * A replica that has not heard from its primary for longer than this may be stale. By default, a primary pings its
  * replicas every 10 seconds, and they give up on it after 60.
  */
 const SILENCE_SECONDS_MAX = 20
@@ -35,8 +35,8 @@ export function* findingsBefore(survey: Survey): Generator<Finding> {
     if (Math.abs(clockLeadMs) > CLOCK_LEAD_MS_MAX) {
       const [lead, effect] = clockLeadMs > 0 ? ['ahead of', 'later'] : ['behind', 'earlier']
       const seconds = Math.round(Math.abs(clockLeadMs) / 1000)
-      yield warning(
-        `the clock of ${name} is ${seconds} s ${lead} this machine's, so keys may expire that much ${effect}`,
+      yield problem(
+        `the clock of ${name} is ${seconds} s ${lead} this machine's, so keys may expire that much ${effect}; set the clock`,
       )
     }
   }
@@ -79,7 +79,7 @@ function* findingsOfCluster({ servers, unreachable }: Survey): Generator<Finding
     )
   }
   if (servers.some(({ openSlots }) => openSlots === null))
-    yield warning(
+    yield problem(
       'the cluster refuses CLUSTER NODES, so keys of a slot that is migrating to a new primary may be missed; allow +cluster|nodes',
     )
   for (const reason of unreachable) yield warning(`a primary without slots is left out: ${reason}`)
@@ -94,9 +94,11 @@ function* findingsOfReplica(server: ServerState, isCluster: boolean): Generator<
       `${name} is a replica whose link to its primary is down, so its data may be stale; import from the primary, or promote the replica if the primary is lost`,
     )
   else if (!info.has('master_link_status'))
-    yield warning(`${name} is a replica and refuses INFO, so its data may be stale; allow +info, or use the primary`)
+    yield problem(`${name} is a replica and refuses INFO, so its data may be stale; allow +info, or use the primary`)
   else if (silenceSeconds > SILENCE_SECONDS_MAX)
-    yield warning(`${name} is a replica that last heard from its primary ${silenceSeconds} s ago, so it may be stale`)
+    yield problem(
+      `${name} is a replica that last heard from its primary ${silenceSeconds} s ago, so it may be stale; use the primary`,
+    )
 }
 
 function* changesOf(earlier: ServerState, later: ServerState): Generator<Finding> {
@@ -113,7 +115,7 @@ function* changesOf(earlier: ServerState, later: ServerState): Generator<Finding
   else if (moving !== undefined)
     yield problem(`${name} ran ${moving.replace('|', ' ').toUpperCase()} during the import`)
   else if (wasWrittenTo(earlier, later))
-    yield warning(`${name} was written to during the import, and the copy may lack those changes`)
+    yield problem(`${name} was written to during the import, and the copy may lack those changes; stop its writers`)
 }
 
 function isCutOff({ info }: ServerState): boolean {

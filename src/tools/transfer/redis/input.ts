@@ -8,7 +8,7 @@ import type { Input, InputItem, InputSummary } from '../import-input.ts'
 import { BrokenInput } from '../input/item.ts'
 import type { RedisAddress } from './address.ts'
 import { type Finding, findingsAfter, findingsBefore, otherDatabasesOf } from './findings.ts'
-import { type KeyOptions, readKeys } from './keys.ts'
+import { EXPIRY_SHORTENED, type KeyOptions, readKeys } from './keys.ts'
 import { RedisServer, SourceError } from './server.ts'
 import { type Survey, surveyOf } from './survey.ts'
 
@@ -90,9 +90,12 @@ export class RedisInput implements Input {
     const skips = [...this.#skips.groups]
     const differences = [...this.#differences.groups]
     const skipped = skips.reduce((sum, [, { count }]) => sum + count, 0)
+    // Nobody will miss an expiry after 100 years, but a field that outlives its expiry is wrong data.
+    const wrong = differences.filter(([what]) => what !== EXPIRY_SHORTENED)
+    const problems = [...this.#problems, ...wrong.map(([what, { count }]) => `${counted(count, 'key')} with ${what}`)]
     return {
       skipped,
-      problems: this.#problems,
+      problems,
       warnings: differences.map(([what, { count }]) => `in all, ${counted(count, 'key')} with ${what}`),
       json: {
         types: this.types,
@@ -101,12 +104,12 @@ export class RedisInput implements Input {
         vanished: this.#vanished,
         differences: Object.fromEntries(differences),
         otherDatabases: Object.fromEntries(otherDatabasesOf(this.#survey)),
-        problems: this.#problems,
+        problems,
       },
       lines: [
         ...skips.map(([reason, { count }]) => `${counted(count, 'key')} skipped: ${escapeText(reason)}`),
         ...(this.#vanished > 0 ? [`${counted(this.#vanished, 'key')} expired or deleted meanwhile`] : []),
-        ...this.#problems.map((problem) => `problem: ${problem}`),
+        ...problems.map((problem) => `problem: ${problem}`),
       ],
     }
   }
