@@ -22,7 +22,8 @@ test('logs its start, its recovery, that it serves, why it stops, and that it st
   const data = scratchDirectory()
   const first = await logOfOneRun(data)
   const reported = first.filter(({ level }) => level === 'info').map(({ msg }) => msg)
-  expect(reported).toEqual(['starting', 'a new storage', 'cluster known', 'serving', 'draining', 'stopped'])
+  const waiting = 'waiting: listening for former peers, before forming a new cluster'
+  expect(reported).toEqual(['starting', 'a new storage', waiting, 'cluster known', 'serving', 'draining', 'stopped'])
   expect(first[0]).toMatchObject({ name: 'n', data, join: [] })
   for (const field of ['version', 'clients', 'peers']) expect(first[0]?.[field], field).toMatch(/[:.]\d/)
   expect(first.find(({ msg }) => msg === 'draining')).toMatchObject({ why: 'SIGTERM' })
