@@ -21,14 +21,16 @@ import { openOutput } from './output.ts'
 import { openBackup } from './source.ts'
 import { Stopwatch } from './summary.ts'
 
+const OTHER_FORMAT =
+  /\.(?:[cpt]sv|tab|xls[bmx]?|ods|xml|html?|ya?ml|toml|sql|sqlite|parquet|avro|rdb|pdf|zip|tar|tgz|zst|bz2|xz|7z)(?:\.gz)?$/i
+
 export function runExport(
   file: string,
   options: DumpOptions & { bucket: string; prefix?: string },
   env: Environment,
 ): Promise<void> {
-  const table = /\.([ct]sv)(?:\.gz)?$/i.exec(file)?.[1]
-  if (table !== undefined)
-    env.warn(`${quote(file)} gets JSON Lines, because export does not write ${table.toUpperCase()}; name it .jsonl`)
+  if (OTHER_FORMAT.test(file))
+    throw new UsageError(`export writes JSON Lines, but ${quote(file)} names another format; use .jsonl or .jsonl.gz`)
   return dump(file, exportLayout(options.bucket, options.prefix ?? '', /\.gz$/i.test(file)), options, env)
 }
 

@@ -23,22 +23,18 @@ export interface Output extends AsyncDisposable {
   /** The SHA-256 of everything that has been written, in hexadecimal. */
   digest(): string
   write(data: Buffer): Promise<void>
-  /**
-   * Records a point at which the output can be resumed with `state`. `needsSnapshots` keeps the releases up to 0.4.0
-   * from resuming there: they would append live data to a file whose header says that it is a snapshot.
-   */
-  checkpoint(state: unknown, needsSnapshots: boolean): Promise<void>
+  /** Records a point at which the output can be resumed with `state`. */
+  checkpoint(state: unknown): Promise<void>
   /** Puts the latest checkpoint on disk now. */
   saveCheckpoint(): Promise<void>
   /** Empties a file. It must not be called on a stream. */
   startOver(): Promise<void>
-  /**
-   * Completes the output. A file is synced, `beforeReplacing` is called with its final path, and then it is renamed.
-   */
+  /** Completes the output. A file is synced, passed to `beforeReplacing` by its final path, and renamed. */
   finish(beforeReplacing: (path: string) => Promise<void>): Promise<void>
 }
 
 const CHECKPOINT_INTERVAL_MS = 1000
+/** Release 0.10.0 appends this to the job of a checkpoint within a snapshot. */
 const SNAPSHOT_JOB_SUFFIX = ' with a snapshot'
 
 /** The files that an output to `path` may replace or remove. */
@@ -160,9 +156,8 @@ class PartialFile implements Output {
     this.bytes += data.length
   }
 
-  async checkpoint(state: unknown, needsSnapshots: boolean): Promise<void> {
-    const job = needsSnapshots ? this.#job + SNAPSHOT_JOB_SUFFIX : this.#job
-    this.#unsaved = JSON.stringify({ job, bytes: this.bytes, sha256: this.digest(), state })
+  async checkpoint(state: unknown): Promise<void> {
+    this.#unsaved = JSON.stringify({ job: this.#job, bytes: this.bytes, sha256: this.digest(), state })
     if (performance.now() >= this.#saveAt) await this.saveCheckpoint()
   }
 
@@ -213,10 +208,14 @@ class PartialFile implements Output {
     })
   }
 
-  /** Throws if a second command with the same output has replaced the partial file, or appended to it. */
-  async #requireOwnFile(): Promise<void> {
+  /** False if a second command with the same output has replaced the partial file, or appended to it. */
+  async #isOwnFile(): Promise<boolean> {
     const [own, named] = await Promise.all([this.#handle.stat(), stat(this.partialPath)])
-    if (own.ino !== named.ino || own.size !== this.bytes) throw new Error('another process is writing the same file')
+    return own.ino === named.ino && own.size === this.bytes
+  }
+
+  async #requireOwnFile(): Promise<void> {
+    if (!(await this.#isOwnFile())) throw new Error('another process is writing the same file')
   }
 
   async #writing(work: () => Promise<void>): Promise<void> {
@@ -230,12 +229,7 @@ class PartialFile implements Output {
   async [Symbol.asyncDispose](): Promise<void> {
     // The previous checkpoint stays valid if this one cannot be saved.
     await this.#save().catch(() => {})
-    const isUnused =
-      this.bytes === 0 &&
-      (await this.#requireOwnFile().then(
-        () => true,
-        () => false,
-      ))
+    const isUnused = this.bytes === 0 && (await this.#isOwnFile().catch(() => false))
     if (isUnused) await Promise.all(['', '.json'].map((suffix) => rm(this.partialPath + suffix, { force: true })))
     await this.#handle.close()
   }

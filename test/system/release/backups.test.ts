@@ -55,7 +55,7 @@ test('0.4.0 reads a backup and an export with a snapshot, and a backup that lost
   }
 })
 
-test('beside a node of 0.4.0 a backup warns that it has no snapshot, through either node', WITHIN, async ({ skip }) => {
+test('beside a node of 0.4.0 a backup fails for lack of a snapshot, through either node', WITHIN, async ({ skip }) => {
   const why = whyUnavailable(commit)
   if (why !== null) skip(why)
   using release = checkOut(commit)
@@ -70,7 +70,7 @@ test('beside a node of 0.4.0 a backup warns that it has no snapshot, through eit
     const refused = await runCli(['backup', file, '--url', url, '--require-snapshot'])
     expect([refused, existsSync(file)]).toMatchObject([{ status: 4, stderr: saying('upgrade-required') }, false])
     const saved = await runCli(['backup', file, '--url', url, '--json'])
-    expect(saved).toMatchObject({ status: 0, stderr: saying(/warning: .*upgrade-required/) })
+    expect(saved).toMatchObject({ status: 4, stderr: saying(/warning: .*upgrade-required/) })
     const verified = await runCli(['restore', file, '--verify', '--json'])
     for (const { stdout } of [saved, verified]) expect(JSON.parse(stdout)).toMatchObject({ keys: 10, snapshot: false })
   }

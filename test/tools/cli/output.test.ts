@@ -84,8 +84,8 @@ describe.skipIf(process.platform !== 'linux')('the output of a command', () => {
   })
 
   test('fails if stderr cannot be written, but only after the work is done', async () => {
-    expect((await shell('quorate export out.csv --bucket docs 2>/dev/full')).status).toBe(1)
-    expect(contentOf('out.csv')).toBe(await exported())
+    expect((await shell('quorate export out --bucket docs --resume 2>/dev/full')).status).toBe(1)
+    expect(contentOf('out')).toBe(await exported())
   })
 
   test('creates no token that it could not print', async () => {

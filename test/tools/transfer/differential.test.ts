@@ -190,7 +190,9 @@ describe('a differential backup', { timeout: 60_000 }, () => {
     expect(await backUp()).toMatchObject({ status: 0, stderr: saying('starts over') })
     expect([await merged(), await verified()]).toMatchObject([held, { snapshot: true }])
     snapshots = 0
-    writeFileSync(path('diff'), (await runPiped(wordsOf('backup - --base @full'))).stdout)
+    const piped = await runPiped(wordsOf('backup - --base @full'))
+    expect(piped.status).toBe(4)
+    writeFileSync(path('diff'), piped.stdout)
     expect([await merged(), await verified()]).toMatchObject([held, { snapshot: false }])
   })
 
@@ -210,6 +212,16 @@ describe('a differential backup', { timeout: 60_000 }, () => {
     held = '..........'
     expect((await backUp()).stderr).toMatch(/held 9 keys.* kept as/)
     expect(readdirSync(folder)).toHaveLength(4)
+  })
+
+  test('replaces an earlier one only if it or its base has that one’s keys', async () => {
+    held = 'aaaacaaaaa'
+    await backUp()
+    await cli('backup @next')
+    expect(await cli('backup @diff --base @next -q')).toMatchObject({ status: 0, stderr: '' })
+    await backUp()
+    held = 'aaaa.aaaaa'
+    expect(await backUp()).toMatchObject({ status: 0, stderr: saying(/held keys of "b".* kept as/) })
   })
 
   test('is not imported', async () => {

@@ -3,7 +3,7 @@
 import { lstatSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { fakeCluster, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 import { servedNode } from './served-node.ts'
@@ -21,6 +21,17 @@ const keptFiles = (): Buffer[] =>
 async function save(line: string): Promise<Buffer> {
   expect(await cli(`${line} ${file} -q`)).toMatchObject({ status: 0 })
   return readFileSync(file)
+}
+
+/** Stores the keys `${prefix}0` and so on. */
+async function fill(bucket: string, prefix: string, count: number, fields: object = {}): Promise<void> {
+  const lines = Array.from({ length: count }, (_, at) => JSON.stringify({ key: prefix + at, text: 'v', ...fields }))
+  const ran = await runCli(['import', '-', '--bucket', bucket, '--url', url], { stdin: lines.join('\n') })
+  expect(ran.status, ran.stderr).toBe(0)
+}
+
+async function drop(bucket: string, prefix: string): Promise<void> {
+  expect((await fetch(`${url}/v1/kv/${bucket}?prefix=${prefix}`, { method: 'DELETE' })).ok).toBe(true)
 }
 
 beforeEach(async () => {
@@ -65,14 +76,55 @@ describe.each([
     expect(keptFiles()).toEqual([good])
   })
 
-  test('warns if less than half of the keys are left, and not before', async () => {
+  test('keeps the file if less than half of the keys are left, and not before', async () => {
     await save(`${command} --bucket orders`)
     await cli('delete orders a1')
     expect(await cli(`${command} ${file} --bucket orders -q`)).toMatchObject({ status: 0, stderr: '' })
     await cli('put orders a1 tea')
-    await save(`${command} --bucket orders`)
+    const good = await save(`${command} --bucket orders`)
     for (const key of ['b1', 'b2']) await cli(`delete orders ${key}`)
-    expect(await cli(`${command} ${file} --bucket orders`)).toMatchObject({ status: 0, stderr: saying('held 3 keys') })
+    expect(await cli(`${command} ${file} --bucket orders`)).toMatchObject({ status: 0, stderr: saying('is kept as') })
+    expect(keptFiles()).toEqual([good])
+  })
+
+  test('keeps a file for each large loss', async () => {
+    const good: Buffer[] = []
+    for (const prefix of ['x', 'y']) {
+      await fill('orders', prefix, 30)
+      good.push(await save(`${command} --bucket orders`))
+      await drop('orders', prefix)
+      await save(`${command} --bucket orders`)
+    }
+    expect(new Set(keptFiles())).toEqual(new Set(good))
+  })
+
+  test('keeps only the latest file of a bucket whose keys are all new each time', async () => {
+    const saved: Buffer[] = []
+    for (const prefix of ['x', 'y', 'z']) {
+      await fill('queue', prefix, 30)
+      saved.push(await save(`${command} --bucket queue`))
+      await drop('queue', prefix)
+    }
+    expect(keptFiles()).toEqual([saved[1]])
+  })
+
+  test('keeps no file for the keys of a cache', async () => {
+    await cli('bucket pages conflict=lww durability=memory eviction=true')
+    await fill('pages', 'p', 30)
+    await save(`${command} --bucket pages`)
+    await drop('pages', 'p')
+    await save(`${command} --bucket pages`)
+    expect(keptFiles()).toEqual([])
+  })
+
+  test.each([1, 10_000])('keeps no file for expired values of %i bytes', async (bytes) => {
+    const expiresAtMs = Date.now() + 3_600_000
+    await fill('orders', 's', 30, { text: 'v'.repeat(bytes), expiresAt: new Date(expiresAtMs).toISOString() })
+    await save(`${command} --bucket orders`)
+    await drop('orders', 's')
+    const now = vi.spyOn(Date, 'now').mockReturnValue(expiresAtMs + 1000)
+    onTestFinished(() => now.mockRestore())
+    await save(`${command} --bucket orders`)
     expect(keptFiles()).toEqual([])
   })
 
@@ -113,14 +165,24 @@ test.each([
   expect(keptFiles()).toEqual([good])
 })
 
-test('a backup of all buckets names one that has lost its keys, and keeps the file if all have', async () => {
-  await save('backup')
-  await cli('delete users u')
-  expect(await cli(`backup ${file}`)).toMatchObject({ status: 0, stderr: saying('held keys of "users"') })
-  const good = readFileSync(file)
-  for (const key of ['a1', 'b1', 'b2']) await cli(`delete orders ${key}`)
-  expect(await cli(`backup ${file}`)).toMatchObject({ status: 0, stderr: saying('the new backup has no keys') })
-  expect(keptFiles()).toEqual([good])
+test('a backup keeps the file if one bucket has lost its keys, however the others have grown', async () => {
+  await fill('größe', 'é', 1500)
+  const good = await save('backup')
+  await fill('orders', 'new', 3000)
+  await drop('größe', '%C3%A91')
+  writeFileSync(`${file}.copy`, good)
+  expect(await cli(`backup ${file}.copy -q`)).toMatchObject({ status: 0, stderr: '' })
+  for (const digit of [2, 3, 4]) await drop('größe', `%C3%A9${digit}`)
+  expect(await cli(`backup ${file}`)).toMatchObject({
+    status: 0,
+    stderr: saying('held keys of "größe", most of which'),
+  })
+  expect(keptFiles()).toContainEqual(good)
+})
+
+test.each(['x.csv', 'x.TSV.gz', 'x.xlsx', 'x.zip'])('export refuses the name %s', async (name) => {
+  const ran = await cli(`export ${join(folder, name)} --bucket orders`)
+  expect([ran.status, ran.stderr, readdirSync(folder)]).toEqual([2, saying('use .jsonl'), []])
 })
 
 test('an empty export keeps a file of another kind', async () => {

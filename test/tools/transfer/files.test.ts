@@ -115,7 +115,7 @@ test.each([
   const five = await fakeNode(() => ({ status: 200, body: { ...cluster, ...settings } }))
   onTestFinished(() => five.close())
   const file = join(scratchDirectory(), 'out')
-  const saved = await runCli(['backup', file, '--bucket', 'x', '--r', level, '--url', five.url])
+  const saved = await runCli(['backup', file, '--no-snapshot', '--bucket', 'x', '--r', level, '--url', five.url])
   for (const { status, stderr } of [saved, await cli(`restore --verify ${file}`)])
     expect([status, stderr.includes('may be stale')]).toEqual([0, isSalvaged])
 })

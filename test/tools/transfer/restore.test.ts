@@ -322,11 +322,11 @@ test.each([
   expect([(await pruneOnFake(page, onKey)).status, onKey.mock.calls]).toEqual([4, []])
 })
 
-test('a backup warns if its listing relies on a resyncing replica', async () => {
+test('a backup whose listing relies on a resyncing replica is incomplete', async () => {
   const fake = await fakeCluster(() => ({ status: 200, body: { keys: [], resyncing: true } }))
   onTestFinished(() => fake.close())
   const ran = await runCli(['backup', `${file}.new`, '--bucket', bucket, '--url', fake.url])
-  expect(ran).toMatchObject({ status: 0, stderr: saying('replicas are resyncing') })
+  expect(ran).toMatchObject({ status: 4, stderr: saying(/resyncing[^]*saved but incomplete/) })
 })
 
 test('a prune whose delete fails says how far it got', async () => {

@@ -16,7 +16,7 @@ export function register(command: Command, io: CommandIo): void {
       `
 A backup includes every strict write that was acknowledged before it began.
 Its atomic buckets come from one snapshot, so each transaction is in it whole or not at all.
-If no snapshot can be taken, the command warns and reads live data.`,
+Without a snapshot within --retry-for, the command saves live data and exits with 4.`,
     )
   addReadFlags(command).action(async (file: string) => {
     const { runBackup } = await import('../../transfer/dump.ts')

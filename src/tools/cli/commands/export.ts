@@ -14,7 +14,7 @@ export function register(command: Command, io: CommandIo): void {
       'after',
       `
 An atomic bucket is read from a snapshot, so each transaction is in it whole or not at all.
-If no snapshot can be taken, the command warns and reads live data.`,
+Without a snapshot within --retry-for, the command saves live data and exits with 4.`,
     )
   addReadFlags(command).action(async (file: string | undefined) => {
     const { runExport } = await import('../../transfer/dump.ts')

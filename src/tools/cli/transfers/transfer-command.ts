@@ -78,8 +78,8 @@ export function addReadFlags(command: Command): Command {
       'replicas that each read waits for; 1 saves what is left without a quorum (default: enough to see every strict write)',
       level,
     )
-    .option('--require-snapshot', 'exit with 4 instead of reading atomic buckets without a snapshot')
-    .option('--no-snapshot', 'read atomic buckets live, like the other buckets')
+    .option('--require-snapshot', 'save nothing if the atomic buckets cannot be read from a snapshot')
+    .option('--no-snapshot', 'read atomic buckets live, and accept parts of transactions')
   return addTransferFlags(command)
 }
 

@@ -2,19 +2,23 @@
 
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { SALVAGED } from '../backup-format.ts'
-import { lookUpBucket, seesStrictWrites } from '../buckets.ts'
+import { isCache, lookUpBucket, seesStrictWrites } from '../buckets.ts'
 import type { Progress } from '../environment.ts'
 import { readBucket, type ReaderEvent, salvageBucket } from './bucket-lines.ts'
 import type { Layout } from './layout.ts'
 import type { Position } from './position.ts'
 import { isSalvage, type Run } from './run.ts'
-import { readSnapshot } from './snapshot.ts'
+import { readSnapshot, SnapshotLost } from './snapshot.ts'
 
-/** Advances `position` to the end. After SnapshotLost, the output and `position` are at the end of the same page. */
-export async function copyRecords(run: Run, position: Position): Promise<void> {
+/** Advances `position` to the end, or to the end of the page after which the snapshot is lost, and returns why it was. */
+export async function copyRecords(run: Run, position: Position): Promise<string | null> {
   const progress = await run.env.startProgress(run.output.partialPath === null)
   try {
     for (const bucket of position.buckets.slice(position.index)) await copyBucket(run, position, bucket, progress)
+    return null
+  } catch (error) {
+    if (error instanceof SnapshotLost) return error.message
+    throw error
   } finally {
     progress.stop()
   }
@@ -33,7 +37,6 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
   let bucketLine = cursor === null ? layout.bucketLine(bucket) : ''
   let fraction = 0
   let hasGap = false
-  let isResyncing = false
   for await (const event of await readerOf(run, position, bucket)) {
     await write(bucketLine)
     bucketLine = ''
@@ -53,22 +56,15 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
       progress.update((index + fraction) / position.buckets.length, text)
     } else if (event.type === 'loss') {
       position.mayLackKeys = true
-    } else if (event.type === 'resyncing') {
-      if (!isResyncing)
-        env.warn(
-          `keys of ${quote(bucket)} may be missing, because replicas are resyncing; run this again when all members are up`,
-        )
-      isResyncing = true
-    } else {
-      if (!hasGap) env.warn(`keys of ${quote(bucket)} may be missing, because their replicas are out of reach`)
+    } else if (!hasGap) {
       hasGap = true
+      // A cache may drop any key, so a replica that has lost some of them in a crash is as good as any other.
+      if (event.type === 'resyncing' && isCache(await lookUpBucket(run.connection, bucket))) continue
+      env.warn(`keys of ${quote(bucket)} may be missing, because their replicas are out of reach or resyncing`)
       position.isPartial = true
     }
   }
-  if (cursor !== null || position.keys > keysBefore) return
-  position.emptyBuckets ??= []
-  position.emptyBuckets.push(bucket)
-  if (names.includes(bucket))
+  if (cursor === null && position.keys === keysBefore && names.includes(bucket))
     env.warn(`the bucket ${quote(bucket)} holds no keys${prefix === '' ? '' : ` that start with ${quote(prefix)}`}`)
 }
 
@@ -102,7 +98,7 @@ async function endPage({ output, keeper }: Run, position: Position, cursor: stri
   if (cursor === null) position.index++
   const endsSnapshot = snapshot.type === 'reading' && position.index === position.atomicBuckets
   if (endsSnapshot) position.snapshot = { type: 'complete', takenAt: snapshot.takenAt }
-  await output.checkpoint(position, position.snapshot.type === 'reading' || position.snapshot.type === 'abandoned')
+  await output.checkpoint(position)
   if (!endsSnapshot) return
   // A run that resumed from an earlier checkpoint would find the snapshot released, and start over.
   await output.saveCheckpoint()

@@ -34,18 +34,7 @@ export class DifferenceSink implements RecordSink {
   /** The keys of this page that are listed, but cannot be read. */
   readonly #lost = new Set<string>()
 
-  static async open(
-    base: BaseReader,
-    write: WriteLines,
-    position: Position,
-    connection: Connection,
-  ): Promise<DifferenceSink> {
-    const sink = new DifferenceSink(base, write, position, connection)
-    await sink.#seek()
-    return sink
-  }
-
-  private constructor(base: BaseReader, write: WriteLines, position: Position, connection: Connection) {
+  constructor(base: BaseReader, write: WriteLines, position: Position, connection: Connection) {
     this.#base = base
     this.#write = write
     this.#position = position
@@ -54,13 +43,15 @@ export class DifferenceSink implements RecordSink {
     this.#state = { ...(position.difference ?? NO_DIFFERENCE) }
   }
 
-  async #seek(): Promise<void> {
+  /** Moves the base to where the position continues. It must be called first. */
+  async seek(): Promise<this> {
     const base = this.#base
     await base.seek(this.#bucket)
     for (let line = await base.fill(); line !== null; line = base.line ?? (await base.fill())) {
-      if (this.#isAhead(this.#positionOf(line))) return
+      if (this.#isAhead(this.#positionOf(line))) break
       base.advance()
     }
+    return this
   }
 
   async add(lines: Buffer, lost: readonly (readonly [key: string, reason: string])[]): Promise<void> {

@@ -29,6 +29,6 @@ export function differentialLayout(
           buckets.push({ name, configured, settings: (await lookUpBucket(connection, name)).settings })
       return { ...listing, buckets }
     },
-    openSink: (write, position, connection) => DifferenceSink.open(reader, write, position, connection),
+    openSink: (write, position, connection) => new DifferenceSink(reader, write, position, connection).seek(),
   }
 }

@@ -1,79 +1,102 @@
-// Summarizes the existing file that an export or a backup is about to replace. It looks only at the start of each line,
-// so it takes a small part of the time that writing the file took.
+// Counts the keys in the file that an export or a backup is about to replace, and in the new one. It looks only at both
+// ends of each line, so it takes a small part of the time that writing the file took.
 
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
-import { jsonObject, parseJson, textAt } from '../../command/json-object.ts'
+import { crc32 } from 'node:zlib'
+import { jsonObject, numberAt, parseJson, textAt } from '../../command/json-object.ts'
 import { type BackupHeader, outlineOfFile } from '../backup-format.ts'
-import { LINE_FEED } from '../input/byte-window.ts'
 import { toUtf8 } from '../input/decoding.ts'
 
-export interface EarlierContents {
+export interface BucketKeys {
+  /** The records that have not expired, and the keys that the base of a differential backup supplies. */
+  stored: number
+  fromBase: number
+  /** The checksums of the first stored keys. A file lists keys by their hash, so these are a random sample. */
+  readonly sample: Set<number>
+}
+
+export interface Contents {
+  /** An export has one bucket, whose name is empty. */
+  readonly buckets: Map<string, BucketKeys>
+  keys: number
+  /** Some of the file cannot be read, or is no part of an export or a backup. */
+  hasUnknownParts: boolean
+}
+
+export interface EarlierContents extends Contents {
   readonly modifiedAt: Date
   /** Null unless the file is a backup. */
   readonly header: BackupHeader | null
   readonly isSalvaged: boolean
-  /** For a differential backup, these include the keys that its base supplies. */
-  readonly keys: number
-  /** The buckets of a backup that hold keys. */
-  readonly buckets: ReadonlySet<string>
-  /** Some of the file cannot be read, or is no part of an export or a backup. */
-  readonly hasUnknownParts: boolean
 }
 
-/** Enough for a whole line that names a bucket. */
-const LINE_START_BYTES = 2048
-const RECORD = /^\s*\{(?:.*,)??\s*"key"\s*:/
-const BUCKET = /^\{"bucket":/
-const FROM_BASE = /^\{"fromBase":(\d+)\}/
+const SAMPLE_KEYS_MAX = 1000
+/** How much is read at each end of a long line. It is enough for a whole line that names a bucket. */
+const END_BYTES = 2048
+const RECORD = /^\s*\{(?:.*,)??\s*"key"\s*:\s*"?((?:[^"\\]|\\.){0,1024})/
+const OUTLINE = /^\{"(?:bucket|fromBase)":/
+const EXPIRY = /"expiresAt":"?([^",}]*)/g
 const WITHOUT_DATA = /^(?:\s*$|\{"(?:quorateBackup|sha256)":|\{"gone":"|THIS EXPORT IS INCOMPLETE)/
 
-/** Null if there is no such file. It stops reading at `keysMax` keys. */
-export async function earlierContents(path: string, keysMax: number = Infinity): Promise<EarlierContents | null> {
+/** Null if there is no such file. */
+export async function earlierContents(path: string): Promise<EarlierContents | null> {
   const found = await stat(path).catch(() => null)
   if (found === null) return null
-  const outline = await outlineOfFile(path)
-  const buckets = new Set<string>()
-  let bucket: string | null = null
-  let keys = 0
-  let hasUnknownParts = false
-  const file = createReadStream(path)
+  const { header = null, isSalvaged = false } = (await outlineOfFile(path)) ?? {}
+  return { ...(await contentsOf(textOf(path), null)), modifiedAt: found.mtime, header, isSalvaged }
+}
+
+export async function* textOf(path: string): AsyncGenerator<Buffer> {
+  await using file = createReadStream(path)
+  yield* toUtf8(file, undefined, () => {})
+}
+
+/** With `other`, each sample is the part of the other file's sample that this file has too. */
+export async function contentsOf(text: AsyncIterable<Buffer>, other: Contents | null): Promise<Contents> {
+  const contents: Contents = { buckets: new Map(), keys: 0, hasUnknownParts: false }
+  let name = ''
   try {
-    for await (const lines of lineStarts(toUtf8(file, undefined, () => {}))) {
-      for (const line of lines) {
-        if (WITHOUT_DATA.test(line)) continue
-        const count = RECORD.test(line) ? 1 : Number(FROM_BASE.exec(line)?.[1])
-        if (!Number.isNaN(count)) {
-          keys += count
-          if (bucket !== null && count > 0) buckets.add(bucket)
-        } else if (outline !== null && BUCKET.test(line)) bucket = textAt(jsonObject(parseJson(line)), 'bucket')
-        else hasUnknownParts = true
+    for await (const lines of shortLines(text)) {
+      for (const line of lines.filter((one) => !WITHOUT_DATA.test(one))) {
+        const bucket = contents.buckets.get(name) ?? { stored: 0, fromBase: 0, sample: new Set<number>() }
+        contents.buckets.set(name, bucket)
+        const key = RECORD.exec(line)?.[1]
+        if (key !== undefined) {
+          contents.keys++
+          const isSampled = !hasExpired(line) && ++bucket.stored <= SAMPLE_KEYS_MAX
+          if (other === null ? isSampled : other.buckets.get(name)?.sample.has(crc32(key)))
+            bucket.sample.add(crc32(key))
+          continue
+        }
+        const fields = jsonObject(OUTLINE.test(line) ? parseJson(Buffer.from(line, 'latin1').toString()) : null)
+        bucket.fromBase += numberAt(fields, 'fromBase') ?? 0
+        contents.keys += numberAt(fields, 'fromBase') ?? 0
+        name = textAt(fields, 'bucket') ?? name
+        if (fields.size !== 1) contents.hasUnknownParts = true
       }
-      if (keys >= keysMax) break
     }
   } catch {
     // The file may be anything, and must not keep a new backup from being saved.
-    hasUnknownParts = true
-  } finally {
-    file.destroy()
+    contents.hasUnknownParts = true
   }
-  const header = outline?.header ?? null
-  return { modifiedAt: found.mtime, header, isSalvaged: outline?.isSalvaged === true, keys, buckets, hasUnknownParts }
+  return contents
 }
 
-/** Yields the starts of the lines that end in each chunk. */
-async function* lineStarts(chunks: AsyncIterable<Buffer>): AsyncGenerator<string[]> {
-  let unfinished: Buffer = Buffer.alloc(0)
+function hasExpired(line: string): boolean {
+  const times = line.endsWith('null}') ? [] : [...line.matchAll(EXPIRY)]
+  return times.length > 0 && times.every(([, time = '']) => Date.parse(time) <= Date.now())
+}
+
+/** Yields the lines that end in each chunk, in Latin-1 and without the middle of long ones. */
+async function* shortLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<string[]> {
+  const shorten = (line: string) =>
+    line.length > 2 * END_BYTES ? line.slice(0, END_BYTES) + line.slice(-END_BYTES) : line
+  let unfinished = ''
   for await (const chunk of chunks) {
-    const bytes = Buffer.concat([unfinished, chunk])
-    const lines: string[] = []
-    let start = 0
-    for (let end = bytes.indexOf(LINE_FEED); end >= 0; end = bytes.indexOf(LINE_FEED, start)) {
-      lines.push(bytes.toString('utf8', start, Math.min(end, start + LINE_START_BYTES)))
-      start = end + 1
-    }
-    unfinished = bytes.subarray(start, start + LINE_START_BYTES)
+    const lines = (unfinished + chunk.toString('latin1')).split('\n').map(shorten)
+    unfinished = lines.pop() ?? ''
     yield lines
   }
-  yield [unfinished.toString()]
+  yield [unfinished]
 }

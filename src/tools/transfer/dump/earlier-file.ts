@@ -1,66 +1,86 @@
 // Decides what becomes of the file that a finished export or backup replaces.
 //
-// A scheduled job must go on working when keys are deleted on purpose, so the new file always gets the name. If the new
-// file is worse for an unusual reason, such as being incomplete or empty, the earlier file is kept under another name.
-// If the new file only has fewer keys, the command just warns, because keeping a copy after each run could fill the
-// disk.
+// A scheduled job must go on working when keys are deleted on purpose, so the new file always gets the name. If it is
+// worse than the earlier file, that one is kept for good under another name. But some causes come back every night,
+// such as a queue whose keys are all new, and would fill the disk. Each of those has one name, which holds the latest
+// file that was kept for it.
 
 import { lstat, rename } from 'node:fs/promises'
+import { crc32 } from 'node:zlib'
 import { EXIT } from '../../command/exit-status.ts'
 import { unwritableFile } from '../../command/file-errors.ts'
 import { counted, quote } from '../../command/text.ts'
-import { type EarlierContents, earlierContents } from './earlier-contents.ts'
+import { isAtomicEntry, isCache, lookUpBucket } from '../buckets.ts'
+import { mergedText } from '../differential/merge.ts'
+import { contentsOf, type EarlierContents, earlierContents, textOf } from './earlier-contents.ts'
 import type { Position } from './position.ts'
-import type { Run } from './run.ts'
+import { missesSnapshot, type Run } from './run.ts'
+
+interface Reason {
+  readonly why: string
+  /** The end of the name for a cause that comes back. */
+  readonly reusedSuffix?: string
+}
 
 /** The most buckets that a message names; the rest are only counted. */
 const BUCKETS_NAMED_MAX = 5
+/** A bucket that shrinks by no more keys may be a short queue that does so every other night. */
+const SHORT_QUEUE_KEYS_MAX = 20
 
-/**
- * Keeps the file at `path` under another name, or warns, if the new file is worse. Call it when the new file is on
- * disk, just before it is renamed to `path`.
- */
+/** Call it when the new file is on disk, just before it is renamed to `path`. */
 export async function protectEarlierFile(path: string, run: Run, position: Position): Promise<void> {
   const earlier = await earlierContents(path)
-  if (earlier === null) return
-  const { file, layout, connection, env } = run
-  const keep = async (suffix: string, why: string): Promise<void> => {
-    const kept = await unusedName(`${path}.${suffix}`)
-    await rename(path, kept).catch((error: unknown) => Promise.reject(unwritableFile(kept, error, EXIT.failed)))
-    env.warn(`${quote(file)} ${why}, so it is kept as ${quote(kept)}`)
-  }
-  const clusterId = earlier.header?.clusterId ?? connection.clusterId
-  if (layout.command === 'backup' && clusterId !== connection.clusterId)
-    return keep(encodeURIComponent(clusterId), 'held a backup of a different cluster')
-  const reason = reasonToKeep(earlier, run, position)
-  if (reason !== null) return keep(earlier.modifiedAt.toISOString().replaceAll(':', ''), reason)
-  const loss = lossOf(earlier, run, position)
-  if (loss !== null) env.warn(`${quote(file)} ${loss}`)
+  const reason = earlier && (await reasonToKeep(earlier, run, position))
+  if (earlier === null || reason === null) return
+  const clusterId = earlier.header?.clusterId ?? run.connection.clusterId
+  const time = earlier.modifiedAt.toISOString().replaceAll(':', '')
+  const suffix = clusterId === run.connection.clusterId ? time : encodeURIComponent(clusterId)
+  const kept = reason.reusedSuffix ? `${path}.${reason.reusedSuffix}` : await unusedName(`${path}.${suffix}`)
+  await rename(path, kept).catch((error: unknown) => Promise.reject(unwritableFile(kept, error, EXIT.failed)))
+  run.env.warn(`${quote(run.file)} ${reason.why}, so it is kept as ${quote(kept)}`)
 }
 
-function reasonToKeep(earlier: EarlierContents, { layout, options }: Run, position: Position): string | null {
-  const { command } = layout
-  if (layout.base !== undefined && earlier.header !== null && earlier.header.base === undefined)
-    return 'held a full backup, which a differential one cannot stand in for'
+async function reasonToKeep(earlier: EarlierContents, run: Run, position: Position): Promise<Reason | null> {
+  const { layout, connection } = run
+  const { header } = earlier
+  if (header && layout.command === 'export') return { why: 'held a backup, which an export cannot stand in for' }
+  if (header && header.clusterId !== connection.clusterId) return { why: 'held a backup of a different cluster' }
+  if (header && header.base === undefined && layout.base !== undefined)
+    return { why: 'held a full backup, which a differential one cannot stand in for' }
   if (earlier.keys === 0 && !earlier.hasUnknownParts) return null
-  if (position.isPartial === true || position.lost !== undefined) return 'may hold the missing keys'
-  if (position.mayLackKeys === true) return 'may hold keys that the cluster has lost'
-  if (earlier.header !== null && command === 'export') return 'held a backup, which an export cannot stand in for'
-  if (earlier.header !== null && !earlier.isSalvaged && position.isSalvaged === true)
-    return 'held a backup that was read with a quorum'
-  if (options.allowEmpty === true) return null
-  if (position.keys === 0)
-    return `held ${earlier.keys > 0 ? counted(earlier.keys, 'key') : 'other data'}, and the new ${command} has no keys`
-  const leftOut = layout.names.length === 0 ? [] : [...earlier.buckets.difference(new Set(layout.names))]
-  return leftOut.length > 0 ? `held keys of ${listOf(leftOut)}, which --bucket leaves out` : null
+  if (position.isPartial === true || position.lost !== undefined) return { why: 'may hold the missing keys' }
+  if (position.mayLackKeys === true) return { why: 'may hold keys that the cluster has lost' }
+  if (header && !earlier.isSalvaged && position.isSalvaged) return { why: 'held a backup that was read with a quorum' }
+  if (!missesSnapshot(run, position)) return lackedKeys(earlier, run, position)
+  if (header?.snapshot !== false || !header.buckets.some(isAtomicEntry)) return { why: 'may hold whole transactions' }
+  return (await lackedKeys(earlier, run, position)) ?? { why: 'has no snapshot either', reusedSuffix: 'no-snapshot' }
 }
 
-function lossOf(earlier: EarlierContents, { layout: { command } }: Run, position: Position): string | null {
-  const filled = new Set(position.buckets).difference(new Set(position.emptyBuckets))
-  const gone = [...earlier.buckets.difference(filled)]
-  if (gone.length > 0) return `held keys of ${listOf(gone)}, and the ${command} that replaces it has none of them`
-  if (position.keys * 2 >= earlier.keys) return null
-  return `held ${counted(earlier.keys, 'key')}, and the ${command} that replaces it has ${position.keys}`
+/** Looks for buckets, other than caches, of whose stored keys the new file lacks more than half. */
+async function lackedKeys(earlier: EarlierContents, run: Run, position: Position): Promise<Reason | null> {
+  const { command, names, base } = run.layout
+  const caches = new Set(earlier.header?.buckets.filter(isCache).map(({ name }) => name))
+  if (command === 'export' && isCache(await lookUpBucket(run.connection, names[0] ?? ''))) caches.add('')
+  const held = [...earlier.buckets].filter(([name, keys]) => !caches.has(name) && keys.stored + keys.fromBase > 0)
+  const allowsEmpty = run.options.allowEmpty === true
+  if (!allowsEmpty && position.keys === 0 && (held.length > 0 || earlier.hasUnknownParts))
+    return { why: `held ${held[0] ? counted(earlier.keys, 'key') : 'other data'}, and the new ${command} has no keys` }
+  const leftOut = held.map(([name]) => name).filter((name) => earlier.header && names[0] && !names.includes(name))
+  if (!allowsEmpty && leftOut.length > 0) return { why: `held keys of ${listOf(leftOut)}, which --bucket leaves out` }
+
+  const text = textOf(run.output.partialPath ?? '')
+  const next = await contentsOf(base ? mergedText(text, base, () => {}) : text, earlier)
+  const lacked: string[] = []
+  let isLasting = false
+  for (const [name, { stored, fromBase, sample }] of held) {
+    const { stored: left = 0, sample: shared = new Set() } = next.buckets.get(name) ?? {}
+    if ((2 * shared.size >= sample.size && 2 * left >= stored) || (allowsEmpty && left === 0)) continue
+    lacked.push(name)
+    isLasting ||= stored + fromBase - left > Math.max(stored / 2, SHORT_QUEUE_KEYS_MAX)
+  }
+  if (lacked.length === 0) return null
+  const why = `held keys${earlier.header ? ` of ${listOf(lacked)}` : ''}, most of which the new ${command} lacks`
+  return isLasting ? { why } : { why, reusedSuffix: `keys-${crc32(lacked.toSorted().join('\n')).toString(16)}` }
 }
 
 function listOf(buckets: readonly string[]): string {

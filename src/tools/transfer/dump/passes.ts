@@ -10,17 +10,14 @@ import { NO_SNAPSHOT, SALVAGED } from '../backup-format.ts'
 import { isAtomicEntry, lookUpBucket } from '../buckets.ts'
 import { copyRecords } from './copy-records.ts'
 import type { Listing } from './layout.ts'
-import type { Position, SavedPosition, SnapshotState } from './position.ts'
+import type { Position, SnapshotState } from './position.ts'
 import { isSalvage, type Run, type SnapshotPolicy } from './run.ts'
-import { OBSTACLE_MS_MAX, SnapshotLost } from './snapshot.ts'
 
 /** The most snapshots that one run takes for a file. */
 const TRIES_MAX = 3
-/**
- * The pause after a snapshot was refused. It is longer than the pause before a read is retried, because each request
- * for a snapshot can hold up writes briefly.
- */
-const OBSTACLE_PAUSE_MS = 500
+/** The pause after a refusal doubles between these bounds, because a request for a snapshot can hold up writes briefly. */
+const PAUSE_MS_MIN = 500
+const PAUSE_MS_MAX = 4000
 
 /** Marks the position if a loss may have taken keys of the chosen buckets. */
 export async function noteLosses({ connection, layout }: Run, position: Position): Promise<void> {
@@ -35,18 +32,18 @@ export async function noteLosses({ connection, layout }: Run, position: Position
 export async function writeBuckets(run: Run): Promise<Position> {
   const { policy, output, keeper, env } = run
   const { command } = run.layout
-  const resumed = await resume(run)
+  const resumed = resume(run)
   let position = resumed ?? (await begin(run, policy))
   for (let tries = resumed === null ? 1 : 0; ; tries++) {
     // Record a loss of keys now, because the operator may accept it before a later run resumes this one.
     await noteLosses(run, position)
-    const cause = await copyUntilLost(run, position)
+    const cause = await copyRecords(run, position)
     if (cause === null) return position
     keeper.release()
     const lost = `the snapshot was lost (${cause})`
     if (output.partialPath === null) {
       if (policy === 'required') throw unmetRequirement(`${lost}, and a pipe cannot start over`)
-      env.warn(`${lost}; the ${command} continues with live data, so it ${NO_SNAPSHOT}`)
+      env.warn(`${lost}; the ${command} continues with live data`)
       position.snapshot = { type: 'abandoned', isMarked: false }
     } else if (tries < TRIES_MAX) {
       env.note(`${lost}; the ${command} starts over`)
@@ -56,22 +53,9 @@ export async function writeBuckets(run: Run): Promise<Position> {
       await output.startOver()
       throw unmetRequirement(`${lost} in the last of ${TRIES_MAX} tries`)
     } else {
-      env.warn(
-        `${lost} in the last of ${TRIES_MAX} tries; the ${command} starts over without one, so it ${NO_SNAPSHOT}`,
-      )
+      env.warn(`${lost} in the last of ${TRIES_MAX} tries; the ${command} starts over without one`)
       position = await begin(run, 'none')
     }
-  }
-}
-
-/** Returns why the snapshot was lost, or null at the end of the last bucket. */
-async function copyUntilLost(run: Run, position: Position): Promise<string | null> {
-  try {
-    await copyRecords(run, position)
-    return null
-  } catch (error) {
-    if (error instanceof SnapshotLost) return error.message
-    throw error
   }
 }
 
@@ -80,23 +64,19 @@ function unmetRequirement(why: string): CommandError {
 }
 
 /** Returns the position at which `--resume` continues, or null if the run starts from the beginning. */
-async function resume(run: Run): Promise<Position | null> {
+function resume(run: Run): Position | null {
   const { layout, options, policy, output, keeper, env } = run
   const { command } = layout
   // The job and the checksum of the partial file tie the state to this command.
-  const saved = output.resumed as SavedPosition | undefined
-  if (saved === undefined) return null
-  const atomicBuckets = saved.atomicBuckets ?? (await countAtomicBuckets(run, saved))
-  const position: Position = { snapshot: { type: 'none' }, ...saved, atomicBuckets }
-  const { snapshot } = position
+  const position = output.resumed as Position | undefined
+  if (position?.snapshot === undefined) return null
+  const { snapshot, atomicBuckets } = position
   const lacksSnapshot = snapshot.type === 'none' || snapshot.type === 'abandoned'
   if (lacksSnapshot && policy === 'required' && (atomicBuckets > 0 || command === 'export')) {
     env.note(`the ${command} of ${position.startedAt} has no snapshot, so it starts over`)
     return null
   }
   env.note(`resuming the ${command} of ${position.startedAt} after ${counted(position.keys, 'key')}`)
-  if (lacksSnapshot && policy === 'preferred' && atomicBuckets > 0)
-    env.warn(`the ${command} was interrupted without a snapshot, so it ${NO_SNAPSHOT}`)
   if (snapshot.type === 'reading') keeper.keep(snapshot.id, position.buckets[0] ?? '')
   if (snapshot.type === 'reading' && policy === 'none') {
     // The records are kept, because after the loss of a majority they may be the only copy.
@@ -110,15 +90,7 @@ async function resume(run: Run): Promise<Position | null> {
   return position
 }
 
-async function countAtomicBuckets({ layout, connection }: Run, saved: SavedPosition): Promise<number> {
-  const { buckets } = await layout.list(connection)
-  const names = new Set(saved.buckets)
-  return buckets.filter((bucket) => isAtomicEntry(bucket) && names.has(bucket.name)).length
-}
-
-/**
- * Starts a pass at the first bucket. What an earlier pass has written is discarded only once the new pass can start.
- */
+/** Starts a pass at the first bucket. What an earlier pass has written is discarded only once the new one can start. */
 async function begin(run: Run, policy: SnapshotPolicy): Promise<Position> {
   const { layout, connection, output } = run
   const { startedAt, listing, snapshot } = await plan(run, policy)
@@ -150,13 +122,10 @@ interface Plan {
   readonly snapshot: SnapshotState
 }
 
-/**
- * Lists the buckets, and takes a snapshot of the atomic ones if the policy asks for it. Each retry lists them anew,
- * because a change of the buckets may be why the snapshot was refused.
- */
+/** Lists the buckets and takes their snapshot. A retry lists them anew, because a change may have caused the refusal. */
 async function plan({ layout, connection, keeper, env }: Run, policy: SnapshotPolicy): Promise<Plan> {
   let giveUpAt: number | undefined
-  for (;;) {
+  for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
     const startedAt = new Date().toISOString()
     const listing = await layout.list(connection)
     const live: Plan = { startedAt, listing, snapshot: { type: 'none' } }
@@ -169,15 +138,16 @@ async function plan({ layout, connection, keeper, env }: Run, policy: SnapshotPo
 
     const result = await keeper.take(atomic)
     if (result.type === 'taken') return { ...live, snapshot: { ...result, type: 'reading' } }
-    giveUpAt ??= performance.now() + Math.min(OBSTACLE_MS_MAX, connection.retryMs)
+    giveUpAt ??= performance.now() + connection.retryMs
     if (result.mayPass && performance.now() < giveUpAt) {
       connection.retries++
-      await delay(OBSTACLE_PAUSE_MS)
+      if (pauseMs === PAUSE_MS_MAX / 2) env.note(`waiting for a snapshot until --retry-for ends (${result.reason})`)
+      await delay(Math.min(pauseMs, Math.max(0, giveUpAt - performance.now())))
       continue
     }
     const refused = `no snapshot could be taken (${result.reason})`
     if (policy === 'required') throw unmetRequirement(refused)
-    env.warn(`${refused}; the ${layout.command} reads live data, so it ${NO_SNAPSHOT}`)
+    env.warn(`${refused}; the ${layout.command} reads live data`)
     return live
   }
 }

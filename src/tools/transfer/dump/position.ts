@@ -6,10 +6,7 @@ export type SnapshotState =
   | { readonly type: 'reading'; readonly id: string; readonly takenAt: string }
   /** All atomic buckets were read from one snapshot. */
   | { readonly type: 'complete'; readonly takenAt: string }
-  /**
-   * The output began with a snapshot and continues with live data. `isMarked` is true once a record has the mark for
-   * that.
-   */
+  /** The output began with a snapshot and continues with live data. `isMarked` is true once a record says so. */
   | { readonly type: 'abandoned'; readonly isMarked: boolean }
 
 /** How far a differential backup has compared the cluster with its base. */
@@ -46,8 +43,6 @@ export interface Position {
   cursor: string | null
   keys: number
   values: number
-  /** The buckets that were read and had no keys; absent if there are none. */
-  emptyBuckets?: string[]
   /** The keys that were left out because they cannot be read; absent if there are none. */
   lost?: number
   /** Some partition had no complete replica within reach. */
@@ -59,6 +54,3 @@ export interface Position {
   /** Present after the first page of a differential backup. */
   difference?: Readonly<Difference>
 }
-
-/** The checkpoints of releases up to 0.4.0 lack two fields. */
-export type SavedPosition = Omit<Position, 'atomicBuckets' | 'snapshot'> & Partial<Position>

@@ -11,9 +11,7 @@ export function readAhead<T>(source: AsyncGenerator<T, void>, count: number): As
   return { [Symbol.asyncIterator]: () => ({ next }) }
 }
 
-/**
- * Suppresses the unhandled rejection of a promise that may fail before it is awaited, or after its consumer has ended.
- */
+/** Suppresses the unhandled rejection of a promise that fails before it is awaited, or after its consumer has ended. */
 export function inBackground<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise

@@ -2,17 +2,17 @@
 
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
+import { NO_SNAPSHOT } from '../backup-format.ts'
 import { ReplacedError } from '../connection.ts'
 import { BrokenInput } from '../input/item.ts'
 import { NO_DIFFERENCE, type Position } from './position.ts'
-import type { Run } from './run.ts'
+import { missesSnapshot, type Run } from './run.ts'
 
-/** Prints the summary, and then throws if keys are missing. */
+/** Prints the summary, and then throws if keys or the snapshot are missing. */
 export async function report(run: Run, position: Position): Promise<void> {
   const { file, destination, layout, connection, output, stopwatch, env } = run
-  const { command } = layout
+  const { command, base } = layout
   const { startedAt, buckets, keys, values, lost, isPartial, isSalvaged, snapshot } = position
-  const { base } = layout
   const { changed, gone, unreadable } = position.difference ?? NO_DIFFERENCE
   if (unreadable > 0)
     env.warn(`the backup keeps the base's value for ${counted(unreadable, 'key')} that could not be read`)
@@ -42,6 +42,11 @@ export async function report(run: Run, position: Position): Promise<void> {
   if (isPartial)
     throw new CommandError(
       `the ${command} is saved but incomplete, because some partitions have no complete replica within reach; keep the previous one, and run this again when more members are up`,
+      EXIT.quorumNotMet,
+    )
+  if (missesSnapshot(run, position))
+    throw new CommandError(
+      `the ${command} is saved, but it ${NO_SNAPSHOT}, because it has no snapshot; run this again later, or add --no-snapshot to accept live data`,
       EXIT.quorumNotMet,
     )
   if (lost !== undefined)

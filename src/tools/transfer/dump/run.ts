@@ -8,6 +8,7 @@ import type { Environment } from '../environment.ts'
 import type { Output } from '../output.ts'
 import type { Stopwatch } from '../summary.ts'
 import type { Layout } from './layout.ts'
+import type { Position } from './position.ts'
 import type { SnapshotKeeper } from './snapshot.ts'
 
 export interface DumpOptions {
@@ -40,6 +41,11 @@ export interface Run {
 /** Whether the run is a salvage (`--r 1`), which saves what the reachable replicas hold and needs no quorum. */
 export function isSalvage({ r }: DumpOptions): boolean {
   return r === 1 || r === 'one'
+}
+
+/** Whether a finished run has read atomic buckets live, although the user has not asked for that. */
+export function missesSnapshot({ policy }: Run, { atomicBuckets, snapshot }: Position): boolean {
+  return policy !== 'none' && atomicBuckets > 0 && snapshot.type !== 'complete'
 }
 
 export function snapshotPolicyOf(options: DumpOptions): SnapshotPolicy {

@@ -1,6 +1,7 @@
 // Refuses to replace a file that holds keys with the export or backup of a bucket that does not exist. Reading such a
 // bucket is no error for a node, so a mistyped name would give an empty file.
 
+import { existsSync } from 'node:fs'
 import { jsonBody } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
 import { jsonObject } from '../../command/json-object.ts'
@@ -21,12 +22,11 @@ const COMPARED_LENGTH_MAX = 64
 /** `path` is the file that the job would replace. */
 export async function refuseUnknownBuckets(path: string, job: Job): Promise<void> {
   const { file, layout, options, connection } = job
-  if (options.allowEmpty === true || layout.names.length === 0) return
-  const earlier = await earlierContents(path, 1)
-  if (earlier === null || earlier.keys === 0) return
+  if (options.allowEmpty === true || layout.names.length === 0 || !existsSync(path)) return
   const configured = await configuredBuckets(connection)
   for (const name of layout.names) {
     if (configured.has(name) || (await mayHoldKeys(name, job))) continue
+    if (((await earlierContents(path))?.keys ?? 0) === 0) return
     const nearest = nearestTo(name, [...configured, ...(await listedBuckets(connection, isSalvage(options)))])
     const advice = nearest === null ? 'check --bucket and --url' : `the nearest bucket is ${quote(nearest)}`
     throw new CommandError(
