@@ -15,6 +15,9 @@ if [ ! -e "$week/full.backup" ]; then
   backup "$week/full.backup"
 elif backup "$week/$day.backup" --base "$week/full.backup"; then
   ls ????-W??/full.backup | head -n -2 | cut -d/ -f1 | xargs -r rm -r
+elif [ $? -eq 4 ]; then
+  # The cluster gave no snapshot or no quorum, so a full backup would be no better. A file that was saved stays.
+  exit 4
 else
   # The base may be damaged or incomplete.
   backup "$week/$day-full.backup"

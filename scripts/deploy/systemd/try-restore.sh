@@ -13,12 +13,19 @@ newest=$(ls -t /var/backups/quorate/*/*.backup | head -1) base=()
 [[ $newest == *full.backup ]] || base=(--base "${newest%/*}/full.backup")
 
 scratch=$(mktemp -d -p /var/tmp)
+# The settings of the real cluster must not reach the scratch node. It gets the highest limits, so that it takes any cluster's keys.
+unset "${!QUORATE_@}"
+limits=(--value-bytes-max 16MiB --siblings-max 10000 --sibling-bytes-max 32MiB)
+# Its memory budget is three quarters of the available memory, up to the highest budget.
+while read -r name kib _; do
+  [[ $name != MemAvailable: ]] || limits+=(--memory-bytes-max "$((kib < 2 ** 30 ? kib * 3 / 4 : 2 ** 30 * 3 / 4))KiB")
+done </proc/meminfo
 # The token and the secret keep the machine's other users out of both ports.
-unset QUORATE_TOKEN_FILE QUORATE_SECRET_FILE
 token=$(quorate token create --auth-file "$scratch/auth.json" --name drill --scope admin)
 secret=$(head -c 32 /dev/urandom | base64)
 export QUORATE_TOKEN=$token
-QUORATE_SECRET=$secret quorate start --data "$scratch/data" --port 9480 --peer-port 9481 --auth-file "$scratch/auth.json" >"$scratch/stdout" &
+QUORATE_SECRET=$secret quorate start --data "$scratch/data" --port 9480 --peer-port 9481 --auth-file "$scratch/auth.json" \
+  "${limits[@]}" >"$scratch/stdout" &
 node=$!
 trap 'kill $node 2>/dev/null || :; wait $node || :; rm -r "$scratch"' EXIT
 # Only the node's own line proves that the port is not another node's, which the restore would write to.
@@ -28,4 +35,5 @@ until grep -qs '^ready ' "$scratch/stdout"; do
 done
 
 quorate restore "$newest" "${base[@]}" --url $url
-quorate get "$bucket" "$key" --url $url
+# A key with siblings has no single value, and a terminal shows no binary one.
+quorate get --url $url --value -- "$bucket" "$key" 2>/dev/null || quorate get --url $url --json -- "$bucket" "$key"

@@ -13,6 +13,7 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { connect } from '../../../src/clients/client/index.ts'
 import { bundleCommand } from '../../../scripts/harness/bundled-command.ts'
 import { IS_RELEASE } from '../../suites.ts'
+import { writeBackup } from '../../tools/transfer/backups.ts'
 import { Machine, PROMETHEUS, whyNoMachines } from './machine.ts'
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/operations/production.md'), 'utf8')
@@ -164,6 +165,26 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     expect(await on('db1').run('(cd /var/backups/quorate; echo 2001*/*)')).toBe(
       '2001-W02/7.backup 2001-W02/full.backup\n',
     )
+  })
+
+  test('keeps a backup that is no snapshot, makes no second one, and deletes nothing', async () => {
+    const files = await on('db1')
+      .run(`(cd /var/backups/quorate; rm */[1-7].backup; mkdir 2001-W01; touch 2001-W01/full.backup
+      mkdir /run/fake; printf '%s\\n' '#!/bin/sh' '/usr/local/bin/quorate "$@" >/dev/null && exit 4' >/run/fake/quorate
+      chmod +x /run/fake/quorate
+      PATH=/run/fake:$PATH systemctl start quorate-backup >/dev/null || echo "status $?"; ls -r */*)`)
+    expect(files).toMatch(/^status 4\n.*full.backup\n.*\d.backup\n2001-W02.full.backup\n2001-W01.full.backup\n$/)
+  })
+
+  test('restores a backup with siblings and with values above the default limits', async () => {
+    const siblings = Array.from({ length: 101 }, (_, at) => ({ text: `sibling ${at}` }))
+    const records = [
+      { key: 'large', text: 'x'.repeat(9 * 2 ** 20) },
+      { key: 'cart', siblings },
+    ]
+    writeBackup(join(folder, 'db1/var/backups/quorate/2001-W01/full.backup'), { carts: records })
+    const drill = 'bash /opt/quorate/node_modules/quorate/scripts/deploy/systemd/try-restore.sh carts cart'
+    expect(await on('db1').run(`QUORATE_JOIN=db2 ${drill}`)).toMatch(/2 of 2 keys restored[^]*sibling 100/)
   })
 
   test('makes a backup whose timer fires before the node is up', async () => {
