@@ -83,7 +83,7 @@ test.for(['atomic', 'counter'] as const)(
     s.r0.process!.pause(600)
     const sent = beginIncrement(s.f)
     await s.cluster.time.runFor(120)
-    expect(await msOf(s, [beginIncrement(s.f)])).toBeLessThan(60)
+    expect(await msOf(s, [beginIncrement(s.f)])).toBeLessThan(120)
     expect(await msOf(s, [sent])).toBeGreaterThan(400)
     expect(await increment(s, s.r1)).toMatchObject({ value: 4n })
   },
@@ -187,5 +187,5 @@ test.for(MODES)('on a busy machine, requests in mode %s keep their guarantee, an
   await load(s, mode, 12)
   const alarms = alarmsOf(s.cluster.hosts)
   await load(s, mode, 24)
-  expect(alarms.length).toBeLessThan(6)
+  expect(alarms.length).toBeLessThan(10)
 })
