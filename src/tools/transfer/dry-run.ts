@@ -12,7 +12,7 @@ import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { whyNotOfType } from './data-types.ts'
 import type { Environment } from './environment.ts'
-import type { Input, InputItem, InputSummary } from './import-input.ts'
+import type { Input } from './import-input.ts'
 import { InputChecks } from './input-checks.ts'
 import { BrokenInput } from './input/item.ts'
 import { lookUpTarget, policyFor } from './new-bucket.ts'
@@ -30,6 +30,13 @@ interface Target {
   readonly valueBytesMax: number
 }
 
+interface Read {
+  items: number
+  bytes: number
+  readonly firstKeys: string[]
+  broken: string | null
+}
+
 const UNKNOWN_TARGET: Target = { bucket: null, valueBytesMax: SERVICE_LIMITS.valueBytesMax }
 const KEYS_SHOWN_MAX = 3
 
@@ -43,12 +50,6 @@ export function connectIfReachable(env: Environment): Promise<Connection | null>
     env.warn(`the default limits are assumed, because no node could be asked: ${error.message.split('\n', 1)[0]}`)
     return null
   })
-}
-
-/** Prints the summary. Throws if the import would be incomplete. */
-export async function dryRunOfFile(input: Input, options: DryRunOptions, env: Environment): Promise<void> {
-  const target = options.bucket === undefined ? UNKNOWN_TARGET : await targetOf(options.bucket, env)
-  await new DryRun(target, options, env).run(input)
 }
 
 async function targetOf(name: string, env: Environment): Promise<Target> {
@@ -66,76 +67,64 @@ export async function valueBytesMaxOf(connection: Connection): Promise<number> {
   return numberAt(limits, 'valueBytesMax') ?? UNKNOWN_TARGET.valueBytesMax
 }
 
-class DryRun {
-  readonly #target: Target
-  readonly #bucketName: string | null
-  readonly #env: Environment
-  readonly #tally: Tally
-  readonly #checks: InputChecks
-  readonly #firstKeys: string[] = []
-  #items = 0
-  #bytes = 0
+/** Prints the summary. Throws if the import would be incomplete. */
+export async function dryRunOfFile(input: Input, options: DryRunOptions, env: Environment): Promise<void> {
+  const { bucket = null } = options
+  const target = bucket === null ? UNKNOWN_TARGET : await targetOf(bucket, env)
+  const tally = new Tally(env, options.failuresMax)
+  const checks = new InputChecks(target.bucket, options.overwrite === true, env.warn)
+  const { items, bytes, firstKeys, broken } = await checkItems(input, target, tally, checks, env)
+  const { stored: keys, expired, failed, reasons } = tally
+  const { duplicates } = checks
+  const complete = failed === 0 && broken === null
+  if (items === 0 && complete) env.warn('the input holds no items')
+  checks.finish()
+  const into = bucket === null ? '' : ` into ${escapeText(bucket)}`
+  const lines = [
+    `${keys} of ${counted(items, 'item')} with ${counted(bytes, 'byte')} would be imported${into}; nothing was written`,
+    `${counted(duplicates, 'duplicate key')}, ${expired} expired, ${failed} would fail`,
+  ]
+  if (firstKeys.length > 0) lines.push(`first keys: ${firstKeys.map(quote).join(', ')}`)
+  const counts = { items, keys, bytes, duplicates, expired, failed }
+  const json = { dryRun: true, bucket, complete, ...counts, failures: Object.fromEntries(reasons), firstKeys }
+  await env.summarize({ ...json, ...input.summary?.().json }, lines.join('\n  '))
+  if (complete) return
+  tally.printReasons()
+  if (broken !== null) env.note(`  the input is broken: ${broken}`)
+  throw new CommandError('the import would be incomplete; fix the cause and run the command again')
+}
 
-  constructor(target: Target, options: DryRunOptions, env: Environment) {
-    this.#target = target
-    this.#bucketName = options.bucket ?? null
-    this.#env = env
-    this.#tally = new Tally(env, options.failuresMax)
-    this.#checks = new InputChecks(target.bucket, options.overwrite === true, env.warn)
-  }
-
-  async run(input: Input): Promise<void> {
-    const progress = await this.#env.startProgress()
-    let broken: string | null = null
-    try {
-      for await (const item of input.items(this.#checks.notify)) {
-        this.#items++
-        this.#check(this.#checks.checked(item))
-        progress.update(input.fraction?.() ?? null, `${this.#items} read`)
-        if (this.#tally.mustStop) break
+async function checkItems(
+  input: Input,
+  target: Target,
+  tally: Tally,
+  checks: InputChecks,
+  env: Environment,
+): Promise<Read> {
+  const read: Read = { items: 0, bytes: 0, firstKeys: [], broken: null }
+  const progress = await env.startProgress()
+  try {
+    for await (const unchecked of input.items(checks.notify)) {
+      const item = checks.checked(unchecked)
+      if (item.type === 'bad') tally.add({ type: 'failed', reason: item.reason }, () => item.label)
+      else {
+        const { key } = item.record
+        const values = wantedValues(item.record.values, target.bucket?.hasSiblings ?? true)
+        const outcome = expectedOutcome(values, target)
+        tally.add(outcome, () => `${item.label}, key ${quote(key)}`)
+        if (outcome.type === 'written') read.bytes += sizeOf({ key, values })
+        if (outcome.type === 'written' && read.firstKeys.length < KEYS_SHOWN_MAX) read.firstKeys.push(key)
       }
-    } catch (error) {
-      if (!(error instanceof BrokenInput)) throw error
-      broken = error.message
-    } finally {
-      progress.stop()
+      progress.update(input.fraction?.() ?? null, `${++read.items} read`)
+      if (tally.mustStop) break
     }
-    const isComplete = this.#tally.failed === 0 && broken === null
-    await this.#summarize(isComplete, input.summary?.() ?? {})
-    if (isComplete) return
-    this.#tally.printReasons()
-    if (broken !== null) this.#env.note(`  the input is broken: ${broken}`)
-    throw new CommandError('the import would be incomplete; fix the cause and run the command again')
+  } catch (error) {
+    if (!(error instanceof BrokenInput)) throw error
+    read.broken = error.message
+  } finally {
+    progress.stop()
   }
-
-  #check(item: InputItem): void {
-    if (item.type === 'bad') return this.#tally.add({ type: 'failed', reason: item.reason }, () => item.label)
-    const { key } = item.record
-    const values = wantedValues(item.record.values, this.#target.bucket?.hasSiblings ?? true)
-    const outcome = expectedOutcome(values, this.#target)
-    this.#tally.add(outcome, () => `${item.label}, key ${quote(key)}`)
-    if (outcome.type !== 'written') return
-    this.#bytes += sizeOf({ key, values })
-    if (this.#firstKeys.length < KEYS_SHOWN_MAX) this.#firstKeys.push(key)
-  }
-
-  async #summarize(complete: boolean, ofInput: Partial<InputSummary>): Promise<void> {
-    const { stored: keys, expired, failed, reasons } = this.#tally
-    const { duplicates } = this.#checks
-    const bucket = this.#bucketName
-    const firstKeys = this.#firstKeys
-    if (this.#items === 0 && complete) this.#env.warn('the input holds no items')
-    this.#checks.finish()
-    const into = bucket === null ? '' : ` into ${escapeText(bucket)}`
-    const lines = [
-      `${keys} of ${counted(this.#items, 'item')} with ${counted(this.#bytes, 'byte')} would be imported${into}; nothing was written`,
-      `${counted(duplicates, 'duplicate key')}, ${expired} expired, ${failed} would fail`,
-    ]
-    if (firstKeys.length > 0) lines.push(`first keys: ${firstKeys.map(quote).join(', ')}`)
-    const counts = { items: this.#items, keys, bytes: this.#bytes, duplicates, expired, failed }
-    const json = { dryRun: true, bucket, complete, ...counts, failures: Object.fromEntries(reasons), firstKeys }
-    await this.#env.summarize({ ...json, ...ofInput.json }, [...lines, ...(ofInput.lines ?? [])].join('\n  '))
-  }
+  return read
 }
 
 function expectedOutcome(values: readonly Value[], target: Target): Outcome {

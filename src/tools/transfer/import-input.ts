@@ -23,10 +23,8 @@ export interface Input {
 export interface InputSummary {
   /** The number of items that it has left out. */
   readonly skipped: number
-  /** Reasons why it may have missed items that it cannot name. */
+  /** Reasons why it may have missed items, or copied them wrongly. */
   readonly problems: readonly string[]
-  /** Warnings that are known only at the end, such as counts. */
-  readonly warnings: readonly string[]
   readonly json: object
   readonly lines: readonly string[]
 }

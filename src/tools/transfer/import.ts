@@ -121,7 +121,7 @@ function fileInput({ chunks, bytes }: Source, options: InputOptions): Input {
   }
   return {
     items: (notify) => readRecords(read(), { ...options, onHeader: (row) => (header = row) }, notify),
-    summary: () => (header ? { json: { header }, lines: [`line ${header.line} is the header`] } : {}),
+    summary: () => (header ? { json: { header } } : {}),
     fraction: () => (bytes === 0 ? null : bytesRead / bytes),
     stop: () => chunks.destroy(),
   }
@@ -262,7 +262,7 @@ export class Import {
   async #conclude(): Promise<void> {
     const { run = randomBytes(6).toString('hex') } = this.#options
     const bucket = this.#bucket.name
-    const { skipped = 0, problems = [], warnings = [], json: more, lines = [] } = this.#input.summary?.() ?? {}
+    const { skipped = 0, problems = [], json: more, lines = [] } = this.#input.summary?.() ?? {}
     const { stored, created, unchanged, withSiblings, expired, failed, reasons } = this.#tally
     const { retries } = this.#connection
     const items = this.#items + skipped
@@ -272,7 +272,6 @@ export class Import {
     const earlyEnd = this.#earlyEnd()
     const failure = this.#failureOf(skipped, problems)
     if (items === 0 && failure === null) this.#env.warn('the input holds no items')
-    for (const warning of warnings) this.#env.warn(warning)
     this.#checks.finish()
     const counts = { items, stored, created, unchanged, withSiblings, duplicates, expired, failed, unfinished, retries }
     const failures = Object.fromEntries(reasons)

@@ -65,8 +65,8 @@ test.each([
   expect(stderr.match(/^warning.*/gm)).toEqual([
     saying('warning: key "reset\\u001b" has hash fields that expire'),
     saying('warning: key "late" has hash fields that expire'),
-    saying(/^warning: .*2 keys with hash fields that expire/),
   ])
+  expect(stdout).toContain('problem: 2 keys with hash fields that expire')
 })
 
 test('only the first 100 such hashes are named', async () => {
@@ -74,13 +74,13 @@ test('only the first 100 such hashes are named', async () => {
   const { stdout, stderr } = await importFrom(commandsOver(hashes), '--json')
   const { differences } = JSON.parse(stdout) as { differences: object }
   expect(Object.values(differences)).toEqual([{ count: 130, keys: Object.keys(hashes).slice(0, 100) }])
-  expect([stderr.match(/key "k/g)?.length, stderr]).toEqual([100, saying('130 keys')])
+  expect([stderr.match(/key "k/g)?.length, stdout]).toEqual([100, saying('130 keys')])
 })
 
 test('a source that refuses to tell which fields expire fails the import, and one without them does not', async () => {
   const answering = (error: string): Promise<Ran> =>
     importFrom({ ...commandsOver(USERS), HPTTL: () => new ReplyError(error) })
-  expect(await answering('NOPERM no')).toMatchObject({ status: 1, stderr: saying(/3 keys .*refused HPTTL/) })
+  expect(await answering('NOPERM no')).toMatchObject({ status: 1, stdout: saying(/3 keys .*refused HPTTL/) })
   expect(await answering("ERR unknown command 'HPTTL'")).toMatchObject({ status: 0, stderr: '' })
 })
 

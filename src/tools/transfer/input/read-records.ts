@@ -13,7 +13,7 @@ import { toUtf8 } from './decoding.ts'
 import { conversionAdvice, isRedisCommands, REDIS_COMMANDS } from './foreign-exports.ts'
 import { type BadItem, ID_FIELDS, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
 import { readJson } from './json-reader.ts'
-import { type Header, looksLikeTable } from './table-layout.ts'
+import type { Header } from './table-layout.ts'
 import { readTable, sampleOf } from './table-reader.ts'
 import type { Quoting } from './table-rows.ts'
 import {
@@ -189,8 +189,7 @@ async function isTable(window: ByteWindow, named: Format | undefined, rule: KeyR
   // A pipe may be slow to deliver a whole sample, so first try to recognize JSON by its opening bracket.
   await window.fillTo(1)
   if (!isNamedTable && /^\s*[[{]/.test(window.bytes.toString('latin1', 0, 4096))) return false
-  const sample = await sampleOf(window)
-  const text = sample.toString('utf8', 0, 16_384)
+  const text = (await sampleOf(window)).toString('utf8', 0, 16_384)
   if (/^\s*(?:\[\s*)?\{\s*"/.test(text)) return false
   if (isNamedTable || /^"?sep=/i.test(text)) return true
   if (isRedisCommands(text)) throw needsOption(REDIS_COMMANDS)
@@ -198,7 +197,8 @@ async function isTable(window: ByteWindow, named: Format | undefined, rule: KeyR
     throw needsOption('the input looks like XML or HTML; import reads JSON, JSON Lines, CSV and TSV')
   const lines = text.split(/[\r\n]+/, 20).filter((line) => line.trim() !== '')
   if (lines.some((line) => /^\s*(?:\{\s*"|[[{]\s*$|\[\s*\{)/.test(line))) return false
-  return lines.some((line) => parseJson(line) === undefined) && (await looksLikeTable(sample, fieldsOfRule(rule)))
+  // Strings and numbers have no fields, so they can only be items that are numbered.
+  return lines.slice(0, rule === 'position' ? 1 : undefined).some((line) => parseJson(line) === undefined)
 }
 
 /**

@@ -48,17 +48,10 @@ interface Reading {
   readonly delimiter: string
   /** The rows that are not empty. */
   readonly rows: readonly Row[]
-  /** The most common number of cells in a row. */
+  /** The number of cells on `--header-line`, or else in the middle row, which is neither a title nor a footer. */
   readonly width: number
-  /** The number of rows that have `width` cells. */
-  readonly regular: number
   /** The first row that names all the key's columns. */
   readonly keyed: Row | undefined
-}
-
-/** Whether some delimiter splits the sample's typical row into several cells, or reveals the key's columns. */
-export async function looksLikeTable(sample: Buffer, keyColumns: TableOptions['keyColumns']): Promise<boolean> {
-  return (await readingsOf(sample, 1, { keyColumns })).some(({ width, keyed }) => width > 1 || keyed !== undefined)
 }
 
 /**
@@ -155,18 +148,13 @@ async function readingsOf(sample: Buffer, line: number, options: TableOptions): 
     const naming = candidates.filter((row) => missingColumn(namesIn(row), options) === undefined)
     // A comment may list the columns above the header, but a header may also begin with "#".
     const keyed = naming.find((row) => !isComment(row)) ?? naming[0]
-    const [width, regular] = mostCommon(rows.filter((row) => !isComment(row)).map(({ cells }) => cells.length))
-    return { delimiter, rows, width, regular, keyed }
+    const body = rows.filter((row) => !isComment(row))
+    const typical = headerLine === undefined ? body[body.length >> 1] : rows[0]
+    return { delimiter, rows, width: typical?.cells.length ?? 0, keyed }
   }
   const readings = await Promise.all([...delimiters].map((one) => read(one, ROWS_MAX.first)))
   if (!isKeyed || readings.some(({ keyed }) => keyed !== undefined && !isComment(keyed))) return readings
   return Promise.all([...delimiters].map((one) => read(one, ROWS_MAX.second)))
-}
-
-/** Returns the most common value and how often it occurs. The greater value wins a tie. */
-function mostCommon(values: readonly number[]): readonly [number, number] {
-  const counts = [...Map.groupBy(values, (value) => value)].map(([value, all]) => [value, all.length] as const)
-  return counts.toSorted((a, b) => b[1] - a[1] || b[0] - a[0])[0] ?? [0, 0]
 }
 
 /** Chooses the delimiter that reveals the key's columns first. A comment counts only if no other row names them. */
@@ -176,22 +164,14 @@ function byHeader(readings: readonly Reading[]): Reading | undefined {
   return readings.filter(cells).toSorted((a, b) => rank(a) - rank(b) || cells(b) - cells(a))[0]
 }
 
-/**
- * Chooses the delimiter that gives as many columns as `--columns` names, and next the most rows of equal width. A tie
- * goes to `likelyDelimiter`, or without one to the tab, or to the comma if no delimiter splits anything. Any other tie
- * throws.
- */
-function byWidth(readings: readonly Reading[], { likelyDelimiter, columns }: TableOptions): Reading {
-  // `regular` includes the header, which decides against a comma that splits only decimal numbers: names have no
-  // decimal commas. A delimiter that splits the first row but not the typical one scores just above zero.
-  const score = ({ width, regular, rows }: Reading): number =>
-    (columns?.length === width ? 1e6 : 0) + (width > 1 ? regular : (rows[0]?.cells.length ?? 0) > 1 ? 0.5 : 0)
-  const top = Math.max(...readings.map(score))
-  const best = readings.filter((reading) => score(reading) === top)
-  const likely = best.find(({ delimiter }) => delimiter === (likelyDelimiter ?? (top > 0 ? '\t' : ',')))
-  const [first, second] = likely === undefined ? best : [likely]
+/** Chooses the delimiter that gives as many columns as `--columns` names, or else the most. Throws for a tie. */
+function byWidth(readings: readonly Reading[], { columns }: TableOptions): Reading {
+  const score = ({ width }: Reading): number => (width === columns?.length ? Number.MAX_SAFE_INTEGER : width)
+  const [first, second] = readings.toSorted((a, b) => score(b) - score(a))
   if (first === undefined) throw new Error('there is at least one delimiter')
-  if (second === undefined) return first
+  if (second === undefined || first.width <= 1 || score(second) < score(first)) return first
+  // Text rarely holds a tab.
+  if (first.delimiter === '\t' || second.delimiter === '\t') return first.delimiter === '\t' ? first : second
   const both = `${quote(first.delimiter)} or ${quote(second.delimiter)}`
   throw needsOption(
     `the delimiter of the table may be ${both}; name it, as in --delimiter ${shellWord(second.delimiter)}`,
@@ -217,6 +197,6 @@ function needsKey(names: readonly string[], header: Row | null, { rows }: Readin
   const [likely] = ID_FIELDS.flatMap((pattern) => usable.filter((name) => pattern.test(name)))
   const advice = `name the key's columns with --key-field${likely === undefined ? '' : ` ${shellWord(likely)}`}`
   if (header === null || options.columns !== undefined) return needsOption(`--columns ${flaw}; ${advice}`)
-  const others = `number the rows with --key-position --header-line ${header.line}, or check --delimiter`
+  const others = `or number the rows below that line with --key-position --header-line ${header.line}`
   return needsHeader(`no header names the key: line ${header.line} ${flaw}; ${advice}, ${others}`)
 }

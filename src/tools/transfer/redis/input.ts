@@ -96,7 +96,6 @@ export class RedisInput implements Input {
     return {
       skipped,
       problems,
-      warnings: differences.map(([what, { count }]) => `in all, ${counted(count, 'key')} with ${what}`),
       json: {
         types: this.types,
         skipped,
