@@ -73,10 +73,10 @@ export async function listPage(
   }
 }
 
-export async function holdsKeys(connection: Connection, { name, readLevels }: Bucket): Promise<boolean> {
+export async function holdsKeys(connection: Connection, { name, readLevels }: Bucket, prefix = ''): Promise<boolean> {
   let cursor: string | null = null
   do {
-    const page = await listPage(connection, { bucket: name, prefix: '', levels: readLevels, cursor }, 1)
+    const page = await listPage(connection, { bucket: name, prefix, levels: readLevels, cursor }, 1)
     if (page.keys.length > 0) return true
     cursor = page.cursor
   } while (cursor !== null)

@@ -1,11 +1,16 @@
 // Runs `quorate restore`. It checks the whole file, plans without changing anything, and only then configures buckets,
 // writes keys and prunes, in that order. All passes over the file use one descriptor. The steps are in `restore/`.
 
+import { isRecordKey, RECORD_PREFIX } from '../../support/prefix-scope.ts'
+import { shellWord } from '../../support/shell-word.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'
-import { escapeText, quote } from '../command/text.ts'
+import { hintsWarning } from '../command/hints-warning.ts'
+import { counted, escapeText, quote } from '../command/text.ts'
 import { BackupFile } from './backup-format.ts'
+import { holdsKeys } from './bucket-reader.ts'
 import type { BucketEntry } from './buckets.ts'
 import { warnOfEvictions } from './evictions.ts'
+import { hasPendingHints } from './hints.ts'
 import { BrokenInput } from './input/item.ts'
 import { checkFitForPruning, checkPacking, type Contents, describe, verify, warnOfCaveats } from './restore/contents.ts'
 import { KeyFilter } from './restore/key-filter.ts'
@@ -39,6 +44,7 @@ export async function runRestore(file: string, options: RestoreOptions, env: Res
   const planned = await planTargets(connection, sources, options, env.warn)
   warnOfTargets(run, planned)
   try {
+    if (options.overwrite) await refuseLaterRecords(run, planned)
     await (options.prune ? restoreAndPrune(run, planned) : restore(run, planned, null))
   } catch (error) {
     if (!(error instanceof BrokenInput)) throw error
@@ -71,10 +77,42 @@ function warnOfTargets({ contents, options, env }: Run, targets: readonly Target
   }
 }
 
+/**
+ * Throws if a rollback would leave records of transactions that the backup lacks. A repeated call would return the
+ * result of a transaction that was undone. Nor may the records be deleted unasked: they do not name their keys, and
+ * without its record, a transaction that was not undone would run twice.
+ */
+async function refuseLaterRecords(run: Run, targets: readonly Target[]): Promise<void> {
+  const { prefix = '', prune } = run.options
+  if (isRecordKey(prefix) || (prune && RECORD_PREFIX.startsWith(prefix))) return
+  const ofRecords = { ...run, filter: new KeyFilter({ prefix: RECORD_PREFIX }, new Set()) }
+  for (const target of targets) {
+    if (!target.bucket.isAtomic || target.isNew) continue
+    if (!(await holdsKeys(run.connection, target.bucket, RECORD_PREFIX))) continue
+    await using cleanUp = new AsyncDisposableStack()
+    const count = await new Pruner(ofRecords, [target], await openScratch(cleanUp), run.contents.records).plan()
+    if (count === 0) continue
+    const advice =
+      prefix === ''
+        ? `add --bucket ${shellWord(target.source.name)} --prune to roll back the whole bucket`
+        : `roll back the whole bucket, with --prune and without --prefix. Or first restore with --prefix '${RECORD_PREFIX}' --prune, after which all of them can run again, even those on other keys`
+    throw new CommandError(
+      `nothing was restored, because ${quote(target.bucket.name)} has records of ${counted(count, 'transaction')} that the backup lacks. If the restore undid one, a repeated call would report success and write nothing; ${advice}`,
+    )
+  }
+}
+
 async function restoreAndPrune(run: Run, planned: readonly Target[]): Promise<void> {
-  await using setFile = await openScratch()
-  await using listFile = await openScratch()
-  const pruner = new Pruner(run, planned, setFile, listFile)
+  const { connection, contents } = run
+  const [saved, live] = [contents.header.clusterId, connection.clusterId].map(quote)
+  if (saved !== live) run.env.warn(`the backup is of another cluster: it has the id ${saved}, and this one has ${live}`)
+  const flaws: string[] = []
+  for (const { bucket } of planned)
+    if (await hasPendingHints(connection, bucket))
+      flaws.push(hintsWarning(bucket.name, 'keys and values that the backup lacks may come back'))
+  await using cleanUp = new AsyncDisposableStack()
+  const keys = planned.reduce((sum, { source }) => sum + (contents.counts.get(source.name)?.keys ?? 0), 0)
+  const pruner = new Pruner(run, planned, await openScratch(cleanUp), keys)
   const deletes = await pruner.plan()
   const { agrees } = run.env
   if (agrees !== null) {
@@ -82,23 +120,21 @@ async function restoreAndPrune(run: Run, planned: readonly Target[]): Promise<vo
     if (question !== null && !(await agrees(question))) throw new CommandError('nothing was restored or deleted')
   }
   await restore(run, planned, pruner)
+  if (flaws.length > 0) throw new CommandError(flaws.join('\n'))
 }
 
 async function restore(run: Run, planned: readonly Target[], pruner: Pruner | null): Promise<void> {
-  const targets = run.options.dryRun ? planned : await prepareCluster(run, planned)
+  const { connection, contents, options, env } = run
+  const targets = options.dryRun ? planned : await configureTargets(connection, planned, env.warn)
+  if (!options.dryRun && targets.some(({ bucket }) => bucket.isAtomic))
+    await raiseRevisions(connection, contents.header, env.warn)
   const report = new Report(run, targets)
   await load(run, targets, report, pruner)
   if (report.tally.failed === 0) {
-    await run.connection.confirm()
+    await connection.confirm()
     await pruner?.prune(targets, report)
-    for (const { bucket } of run.options.dryRun ? [] : targets)
-      await warnOfEvictions(run.connection, bucket, report.storedIn.get(bucket.name) ?? 0, run.env.warn)
+    for (const { bucket } of options.dryRun ? [] : targets)
+      await warnOfEvictions(connection, bucket, report.storedIn.get(bucket.name) ?? 0, env.warn)
   }
   await report.finish()
-}
-
-async function prepareCluster({ connection, contents, env }: Run, planned: readonly Target[]): Promise<Target[]> {
-  const targets = await configureTargets(connection, planned, env.warn)
-  if (targets.some(({ bucket }) => bucket.isAtomic)) await raiseRevisions(connection, contents.header, env.warn)
-  return targets
 }

@@ -6,6 +6,7 @@ import fc from 'fast-check'
 import { afterAll, expect, test } from 'vitest'
 import { createHttpServer } from '../../../src/server/http/server.ts'
 import { nameOfKey } from '../../../src/support/binary-keys.ts'
+import { isRecordKey, RECORD_PREFIX } from '../../../src/support/prefix-scope.ts'
 import { startCluster } from '../../server/http/in-memory-node.ts'
 import { configure, send } from '../../system/integration/stored-values.ts'
 import { runCli } from '../cli/fake-node.ts'
@@ -191,6 +192,14 @@ test.each(MODES)(
         const restore = ['restore', file, `--bucket=${source}`, `--concurrency=${concurrency}`, ...policy]
         if (hasPrefix) restore.push(`--prefix=${stem}`)
         if (target !== source) restore.push(`--into=${target}`)
+        const prefix = hasPrefix ? stem : ''
+        const coversRecords = isRecordKey(prefix) || (policy.includes('--prune') && RECORD_PREFIX.startsWith(prefix))
+        const isLater = (key: string) => isRecordKey(key) && !saved.get(key)?.some((one) => one.expiresAt !== PAST)
+        const leavesRecords = policy.length > 0 && !coversRecords && [...before[target]!.keys()].some(isLater)
+        if (settings['conflict'] === 'atomic' && leavesRecords) {
+          expect((await runCli([...restore, '--url', url])).stderr).toContain('that the backup lacks')
+          return await expectStates(check, before)
+        }
         const { state, counts } = model(mode, saved, before[target]!, (key) => !hasPrefix || withStem.has(key), policy)
         expect(await cli(...restore, '--dry-run')).toMatchObject(counts)
         await expectStates(check, before)

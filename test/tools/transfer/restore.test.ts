@@ -119,6 +119,11 @@ test.each<[string, () => void, number]>([
   expect(await stored()).toEqual(HELD)
 })
 
+test('--verify fails for a record that a restore would refuse', async () => {
+  save({}, [{ key: 'k'.repeat(2000), text: '' }])
+  expect(await restore('--verify')).toMatchObject({ status: 1, stderr: saying('1 record cannot be restored') })
+})
+
 test('a dry run shows a few keys of each kind', async () => {
   for (const key of 'bcdef') await put(`t/${key}`, 'new')
   expect((await restore(`${PRUNE} --dry-run`, { terminal: true })).stdout.split('\n')).toEqual([
@@ -220,9 +225,10 @@ test('the question, the dry run and the result name each changed setting, and th
   expect(settingChanges).toContainEqual({ bucket, setting: 'ttlSeconds', from: 60, to: null })
 })
 
-test('a prune succeeds with a warning while hints of its target remain', async () => {
+test('a prune restores, but fails while hints of its target remain', async () => {
   const awaitHints = vi.spyOn(node.status, 'awaitHints').mockResolvedValueOnce('undeliverable')
-  expect(await restore(`${PRUNE} --into hinted`)).toMatchObject({ status: 0, stderr: saying('may come back') })
+  expect(await restore(`${PRUNE} --into hinted`)).toMatchObject({ status: 1, stderr: saying('may come back') })
+  expect(Object.keys(await stored('hinted'))).toHaveLength(3)
   expect(awaitHints.mock.calls).toEqual([['hinted', expect.any(Number)]])
   expect((await restore(PRUNE)).stderr).not.toContain('hints')
 })

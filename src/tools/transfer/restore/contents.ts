@@ -31,6 +31,9 @@ export interface Contents {
   readonly counts: ReadonlyMap<string, { keys: number; values: number; expired: number }>
 }
 
+const NO_COUNTS = { keys: 0, values: 0, expired: 0 }
+const NO_CAVEATS: Caveats = { salvaged: false, partial: false, lost: 0, leftSnapshot: false, mayLackKeys: false }
+
 export function checkPacking(packing: Packing, file: string, options: RestoreOptions, env: Environment): void {
   if (packing === 'original') return
   const how = packing === 'unpacked' ? 'unpacked' : 'unpacked and packed again, or compressed twice'
@@ -130,7 +133,7 @@ export async function verify(
     const counts = new Map<string, { keys: number; values: number; expired: number }>()
     const now = Date.now()
     let header: BackupHeader = { startedAt: '', clusterId: '', buckets: [] }
-    let count = { keys: 0, values: 0, expired: 0 }
+    let count = { ...NO_COUNTS }
     let bucket = ''
     let records = 0
     let unusable = 0
@@ -141,7 +144,7 @@ export async function verify(
       if (part.type === 'header') header = part.header
       else if (part.type === 'bucket') {
         bucket = part.name
-        count = { keys: 0, values: 0, expired: 0 }
+        count = { ...NO_COUNTS }
         counts.set(bucket, count)
       } else if (part.type === 'left-snapshot') hasMark = true
       else if (part.type === 'unusable') {
@@ -154,20 +157,9 @@ export async function verify(
         count.expired += part.record.values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) <= now).length
       }
     }
-    const {
-      salvaged = false,
-      partial = false,
-      lost = 0,
-      leftSnapshot = false,
-      mayLackKeys = false,
-    } = (await backup.caveats()) ?? {}
-    const caveats = {
-      salvaged: salvaged || header.salvaged === true,
-      partial,
-      lost,
-      mayLackKeys,
-      leftSnapshot: leftSnapshot || hasMark,
-    }
+    const caveats = { ...NO_CAVEATS, ...(await backup.caveats()) }
+    caveats.salvaged ||= header.salvaged === true
+    caveats.leftSnapshot ||= hasMark
     return { header, packing, sha256, records, unusable, counts, caveats }
   } catch (error) {
     if (!(error instanceof BrokenInput)) throw error
@@ -187,13 +179,7 @@ export async function describe(
 ): Promise<void> {
   const { header, sha256, counts, caveats } = contents
   const { startedAt, clusterId } = header
-  const buckets = header.buckets.map((bucket) => ({
-    keys: 0,
-    values: 0,
-    expired: 0,
-    ...bucket,
-    ...counts.get(bucket.name),
-  }))
+  const buckets = header.buckets.map((bucket) => ({ ...NO_COUNTS, ...bucket, ...counts.get(bucket.name) }))
   const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0)
   const age = caveats.salvaged ? `salvaged at ${startedAt}, and possibly stale` : `as of ${startedAt}`
   const doubt = caveats.mayLackKeys ? '; it may lack keys' : ''
@@ -212,4 +198,5 @@ export async function describe(
     { file, prefix: options.prefix, startedAt, clusterId, sha256, keys, buckets, ...jsonOf(contents) },
     lines.map(escapeText).join('\n'),
   )
+  if (contents.unusable > 0) throw new CommandError(`${counted(contents.unusable, 'record')} cannot be restored`)
 }

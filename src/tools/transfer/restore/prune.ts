@@ -8,20 +8,17 @@
 // Invariant: a key is deleted only if it is on the list, and only after all writes have succeeded. Outside caches,
 // the delete carries the ETag, so a value that a client has written since stays, even if the delete is retried.
 
-import type { FileHandle } from 'node:fs/promises'
 import type { Failure } from '../../../clients/client/operations.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
-import { hintsWarning } from '../../command/hints-warning.ts'
 import { counted, quote } from '../../command/text.ts'
 import { fractionAt, headersOf, listPage, PAGE_KEYS_MAX, type ReaderOptions, readResults } from '../bucket-reader.ts'
 import type { Bucket } from '../buckets.ts'
 import type { Progress } from '../environment.ts'
-import { hasPendingHints } from '../hints.ts'
 import { type Deletion, type Found, KeyStore, readInGroups } from '../key-store.ts'
 import { wantedValues } from '../write-plan.ts'
 import type { Report } from './report.ts'
 import type { Run } from './run.ts'
-import { ScratchList, ScratchSet } from './scratch.ts'
+import { type Scratch, ScratchList, ScratchSet } from './scratch.ts'
 import type { Target } from './settings.ts'
 
 /** The most deletes in a batch. It is limited because they share one timeout. */
@@ -41,30 +38,22 @@ export class Pruner {
   readonly #justExpired: Surplus[] = []
   #count = 0
 
-  constructor(run: Run, targets: readonly Target[], setFile: FileHandle, listFile: FileHandle) {
+  /** At most `keysMax` of the backup's keys may pass the run's filter. */
+  constructor(run: Run, targets: readonly Target[], scratch: Scratch, keysMax: number) {
     this.#run = run
     this.#targets = targets
-    const keys = targets.reduce((sum, { source }) => sum + (run.contents.counts.get(source.name)?.keys ?? 0), 0)
-    this.#saved = new ScratchSet(setFile, keys)
-    this.#surplus = new ScratchList(listFile)
+    this.#saved = new ScratchSet(scratch.setFile, keysMax)
+    this.#surplus = new ScratchList(scratch.listFile)
   }
 
   /** Makes the list of keys to delete, and returns its length. It changes nothing in the cluster. */
   async plan(): Promise<number> {
-    const { connection, filter, contents, env } = this.#run
-    const { clusterId } = contents.header
-    if (clusterId !== connection.clusterId)
-      env.warn(
-        `the backup is of another cluster: it has the id ${quote(clusterId)}, and this one has ${quote(connection.clusterId)}`,
-      )
-    for (const { bucket } of this.#targets)
-      if (await hasPendingHints(connection, bucket))
-        env.warn(hintsWarning(bucket.name, 'keys and values that the backup lacks may come back'))
+    const { filter, env } = this.#run
     const progress = await env.startProgress()
     try {
       await this.#readBackup(progress)
       for (const target of this.#targets)
-        for (const prefix of filter.prefixesToList(target.source.name))
+        for (const prefix of filter.scopeOf(target.source.name).listings)
           await this.#findSurplus(target, prefix, progress)
     } finally {
       progress.stop()
@@ -85,6 +74,7 @@ export class Pruner {
   async #findSurplus(target: Target, prefix: string, progress: Progress): Promise<void> {
     const { connection, filter } = this.#run
     const { name: bucket, readLevels: levels, settings } = target.bucket
+    const scope = filter.scopeOf(target.source.name)
     // Any replica of a cache may answer a read alone, with a key that the others have evicted. So all replicas are
     // listed, and the deletes have no condition, because a condition would fail on the replicas that have evicted the
     // key.
@@ -96,12 +86,10 @@ export class Pruner {
       const page = await listPage(connection, { bucket, prefix, levels, cursor, salvage: isCache }, PAGE_KEYS_MAX)
       if (page.mayLackKeys)
         throw new CommandError(
-          `--prune cannot list all keys of ${quote(bucket)}, because replicas are down or resyncing; nothing was restored; run it again when they are back`,
+          `cannot list all keys of ${quote(bucket)}, because replicas are down or resyncing; nothing was restored; run it again when they are back`,
           EXIT.quorumNotMet,
         )
-      const keys = page.keys.filter(
-        (key) => filter.includes(target.source.name, key) && !this.#saved.has(idOf(bucket, key)),
-      )
+      const keys = page.keys.filter((key) => scope.includes(key) && !this.#saved.has(idOf(bucket, key)))
       if (isCache) for (const key of keys) this.#add({ bucket, key })
       else await this.#addWithEtags(keys, { bucket, levels })
       compared += page.keys.length

@@ -15,8 +15,11 @@ const SLOT_BYTES = 16
 const FREE_SLOT = Buffer.alloc(SLOT_BYTES)
 const LENGTH_BYTES = 4
 
-export function openScratch(): Promise<FileHandle> {
-  return namelessFile().catch(fail)
+export type Scratch = Readonly<Record<'setFile' | 'listFile', FileHandle>>
+
+export async function openScratch(cleanUp: AsyncDisposableStack): Promise<Scratch> {
+  const open = async (): Promise<FileHandle> => cleanUp.use(await namelessFile().catch(fail))
+  return { setFile: await open(), listFile: await open() }
 }
 
 /** A set of strings, as an open-addressing table of their 128-bit digests. It has no false negatives. */
@@ -99,6 +102,6 @@ function onDisk<T>(access: () => T): T {
 
 function fail(error: unknown): never {
   throw new CommandError(
-    `--prune cannot keep its list of keys in the temporary folder ${quote(tmpdir())}: ${escapeText(reasonOf(error))}; set TMPDIR to a writable folder with room for it`,
+    `the restore cannot keep its list of keys in the temporary folder ${quote(tmpdir())}: ${escapeText(reasonOf(error))}; set TMPDIR to a writable folder with room for it`,
   )
 }

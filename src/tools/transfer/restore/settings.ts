@@ -156,12 +156,8 @@ async function decide(
   }
   if (!(await exists())) return { type: 'configure', change: settings, isNew: true }
   if (fixed.length > 0) return { type: 'conflict', message: describe(fixed) }
-  if (options.overwrite)
-    return {
-      type: 'configure',
-      change: Object.fromEntries(differing.map(({ setting, to }) => [setting, to])),
-      isNew: false,
-    }
+  const change = Object.fromEntries(differing.map(({ setting, to }) => [setting, to]))
+  if (options.overwrite) return { type: 'configure', change, isNew: false }
   return { type: 'keep', warning: `${describe(differing)}; it keeps its settings, which --overwrite would replace` }
 }
 
