@@ -20,7 +20,7 @@ until grep -qs 'caught up' mirror.log; do sleep 0.2; done
 curl -s -X PUT http://127.0.0.1:7480/v1/kv/notes/second -d late
 
 # Stop the writers, and then the mirror. A last run with `--once` exits with 0 when the new bucket has every strict
-# write. If it warns that other writes still wait as hints, repeat it when all members are up.
+# write. Otherwise it names the obstacle, and exits with 1.
 kill $! && wait $!
 quorate mirror --bucket notes --into notes-3 --once > mirror.log 2>&1 && quorate keys notes-3 | sort
 #> 2 keys

@@ -8,12 +8,11 @@
 import { shellWord } from '../../support/shell-word.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { escapeText, quote } from '../command/text.ts'
-import { holdsKeys } from './bucket-reader.ts'
 import { type Bucket, configuredBuckets, lookUpBucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 import { type MirrorParts, refuseClearedSource } from './mirror-loop.ts'
-import { type MirrorState, NO_STATE } from './mirror-state.ts'
+import type { Head, MirrorState } from './mirror-state.ts'
 import { generationOf } from './mirror-target.ts'
 
 /** The settings that applications would miss after they have switched to the target. */
@@ -40,55 +39,27 @@ export async function lookUpNamedTarget(connection: Connection, source: Bucket, 
   return target
 }
 
-/**
- * Checks that the target is empty or was filled by this mirror, and stores and returns the state to continue from. A
- * refusal changes nothing.
- */
-export async function claimTarget({
-  from,
-  to,
-  source,
-  target,
-  store,
-  options,
-  warn,
-}: MirrorParts): Promise<MirrorState> {
+/** Checks that the target is empty or was filled by this mirror, and returns the generations to which it is bound. */
+export async function claimTarget(
+  { from, to, source, target, store, warn }: MirrorParts,
+  isEmpty: boolean,
+  heads: readonly Head[],
+): Promise<Pick<MirrorState, 'generation' | 'sourceGeneration'>> {
   const { bucket } = target
-  const targetId = to.connection.clusterId
   const sourceGeneration = await from.ask(generationOf(from.connection, source.name, 'all'))
   const generation = await to.ask(generationOf(to.connection, bucket.name, 'all'))
-  if (sourceGeneration === null || generation === null)
-    throw new CommandError(
-      '--into needs the header Quorate-Generation; upgrade the nodes, or let your proxy pass it on',
-    )
-  // The keys are listed before the states, because another shard may be starting too.
-  const isEmpty = !(await to.ask(holdsKeys(to.connection, bucket)))
-  const heads = await to.ask(store.heads())
-  const ifCurrent = (state: MirrorState | 'damaged' | null): MirrorState | null =>
-    state !== 'damaged' && state?.targetId === targetId && state.generation === generation ? state : null
-  const stored = await to.ask(store.load())
-  const own = ifCurrent(stored)
-  const shards = Number(options.shard?.split('/')[1] ?? 1)
-  let claim = own
-  // Whether this shard's keys were copied under a cursor from which it cannot continue.
-  let isCursorLost = stored === 'damaged'
-  for (const head of own === null ? heads : []) {
-    const other = head.sourceId === store.sourceId ? ifCurrent(await to.ask(store.load(head.key))) : null
-    claim ??= other
-    isCursorLost ||= other !== null && head.shards !== shards
+  for (const { key } of heads.filter(({ sourceId }) => sourceId === store.sourceId)) {
+    const state = await to.ask(store.load(key))
+    if (state === 'damaged' || state?.targetId !== to.connection.clusterId || state.generation !== generation) continue
+    refuseClearedSource({ source, target }, state.sourceGeneration, sourceGeneration)
+    return { generation, sourceGeneration }
   }
-  if (claim !== null) refuseClearedSource({ source, target }, claim.sourceGeneration, sourceGeneration)
-  else if (!isEmpty)
+  if (!isEmpty)
     throw new CommandError(
       `the bucket ${quote(bucket.name)} is not empty, and no cursor shows that its keys were mirrored from ${quote(source.name)}, so nothing was changed; give --into an empty bucket`,
     )
-  if (claim === null) warnOfLostSettings(source, bucket, warn)
-  const cursor = isEmpty ? null : (own?.cursor ?? null)
-  const needsPrune = isEmpty ? undefined : isCursorLost || own?.needsPrune
-  const state = { ...(own ?? NO_STATE), cursor, targetId, generation, sourceGeneration, needsPrune }
-  await to.ask(store.save(state))
-  if (isEmpty) await to.ask(store.forget(heads.filter(({ sourceId }) => sourceId !== store.sourceId)))
-  return state
+  warnOfLostSettings(source, bucket, warn)
+  return { generation, sourceGeneration }
 }
 
 function warnOfLostSettings(source: Bucket, target: Bucket, warn: Warn): void {

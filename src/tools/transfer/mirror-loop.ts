@@ -10,6 +10,9 @@
 //
 // A key that cannot be read or written is stored with the cursor too, and is retried at the start and every minute.
 //
+// Without its cursor, the mirror misses deletes, and only a prune finds them. But after a rollback, a clear or a loss,
+// the target has the only copy of the keys that the source lacks. So it prunes unasked only with `provenGeneration`.
+//
 // Invariant: every step reads the source after the previous step has ended, so no key goes backwards.
 
 import { setTimeout as delay } from 'node:timers/promises'
@@ -17,7 +20,7 @@ import { feedRequest } from '../../clients/client/transport/http.ts'
 import { expectJson, jsonBody } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { flagAt, type JsonObject, jsonObject, numberAt, objectsAt, textAt, textsAt } from '../command/json-object.ts'
-import { quote } from '../command/text.ts'
+import { escapeText, quote } from '../command/text.ts'
 import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
 import { listPage, readKeys } from './bucket-reader.ts'
 import type { Bucket } from './buckets.ts'
@@ -81,11 +84,17 @@ const DOUBTS_MAX = 20_000
  * Throws if the source has reported a loss that affects `bucket`, or any damage if no bucket is given. A loss may have
  * removed keys or rolled them back, and the mirror would do the same to the target.
  */
-export function refuseSourceWithLoss({ connection }: Side, bucket?: Bucket): void {
-  if (bucket ? connection.losses.affect(bucket.settings) : connection.losses.hasDamage)
-    throw new CommandError(
-      'the source may have lost keys, so the mirror stops: the target may have their only good copy. Back up the target, and restore from that only the buckets that "quorate cluster" names on the source; values that were rolled back need --overwrite, which also undoes later writes. Then run quorate repair --accept-loss on the source, and start the mirror again',
-    )
+export async function refuseSourceWithLoss(
+  { from, to, store }: Pick<MirrorParts, 'from' | 'to' | 'store'>,
+  bucket?: Bucket,
+): Promise<void> {
+  if (!(bucket ? from.connection.losses.affect(bucket.settings) : from.connection.losses.hasDamage)) return
+  // Once the loss is accepted, the source no longer reports it, and its keys would look deleted.
+  const state = await to.ask(store.load())
+  if (state !== null && state !== 'damaged') await to.ask(store.save({ ...state, provenGeneration: undefined }))
+  throw new CommandError(
+    'the source may have lost keys, so the mirror stops: the target may have their only good copy. Back up the target, and restore from that only the buckets that "quorate cluster" names on the source; values that were rolled back need --overwrite, which also undoes later writes. Then run quorate repair --accept-loss on the source, and start the mirror again',
+  )
 }
 
 /**
@@ -95,9 +104,9 @@ export function refuseSourceWithLoss({ connection }: Side, bucket?: Bucket): voi
 export function refuseClearedSource(
   { source, target }: Pick<MirrorParts, 'source' | 'target'>,
   copied: number | undefined,
-  current: number | null,
+  current: number,
 ): void {
-  if (copied === undefined || current === null || current <= copied) return
+  if (copied === undefined || current <= copied) return
   const into = quote(target.bucket.name)
   throw new CommandError(
     `the source ${quote(source.name)} was cleared or deleted, so the mirror stops and leaves ${into} as it is. To copy the source anew, give --into an empty bucket, or clear ${into} if you no longer need its keys`,
@@ -110,11 +119,14 @@ export class MirrorLoop {
   /** With `--once`: whether the source had hints when the second pass began. */
   hintsPending = false
   readonly parts: MirrorParts
-  #needsPrune: boolean
-  #cursor: string | null
-  /** With `--into --from-start`: the stored cursor. The mirror returns to it after the full copy, to miss no delete. */
+  /** The state that `save` stores, apart from the keys that `target` holds in doubt or has skipped. */
+  readonly #state: { -readonly [Field in keyof MirrorState]: MirrorState[Field] } & { syncedAtMs: number }
+  /** Whether the target may have keys that the prune's listing does not show. */
+  #mayHideKeys: boolean
+  /** With `--from-start`: the stored cursor. The mirror returns to it after the full copy, to miss no delete. */
   #earlierCursor: string | null
-  #syncedAtMs: number
+  /** It stays stored until there is a new cursor, so that the next run hears of a rollback in between. */
+  #expiredCursor: string | null = null
   /**
    * The time at which the running long poll times out, or 0. The source answers a poll as soon as it has a change, so
    * silence until this time means that the target is up to date.
@@ -124,42 +136,39 @@ export class MirrorLoop {
   #passBeganAtMs: number | null = null
   /** The number of completed passes. A pass reads the feed up to a page with `more: false`. */
   #passes = 0
-  /** The position of `--prune` in the target's listing; undefined while it has nothing to do. */
+  /** The position of a prune in the target's listing; undefined while none is due. */
   #pruneCursor: string | null | undefined
   /** Since when all members of the target have been reachable, by `performance.now()`. */
   #wholeSince: number | null = null
   #recheckAt = 0
   #retrySkippedAt = 0
-  #generation: number | null
   #generationCheckAt = 0
-  readonly #sourceGeneration: number | undefined
 
-  constructor(
-    parts: MirrorParts,
-    { cursor, doubts, skipped, syncedAtMs, generation, sourceGeneration, needsPrune = false }: MirrorState,
-  ) {
+  constructor(parts: MirrorParts, state: MirrorState, targetHasHints: boolean) {
     this.parts = parts
-    const { fromStart, into, prune } = parts.options
-    this.#cursor = fromStart ? null : cursor
-    this.#earlierCursor = fromStart && into !== undefined ? cursor : null
-    this.#generation = generation
-    this.#sourceGeneration = sourceGeneration
-    this.#needsPrune = needsPrune
-    this.#syncedAtMs = syncedAtMs ?? Date.now()
-    for (const key of doubts) parts.target.doubts.add(key)
-    for (const key of skipped) parts.target.skipped.set(key, '')
-    if (this.#cursor === null) this.fullCopies++
-    if (prune) this.#pruneCursor = null
+    const { fromStart } = parts.options
+    this.#state = { ...state, cursor: fromStart ? null : state.cursor, syncedAtMs: state.syncedAtMs ?? Date.now() }
+    this.#earlierCursor = fromStart ? state.cursor : null
+    this.#mayHideKeys = targetHasHints
+    for (const key of state.doubts) parts.target.doubts.add(key)
+    for (const key of state.skipped) parts.target.skipped.set(key, '')
+    if (this.#state.cursor === null) this.fullCopies++
+    this.#planPrune()
   }
 
-  /** See `MirrorState`. */
+  /** Whether the target may have deleted keys, and this run will not remove them. */
   get needsPrune(): boolean {
-    return this.#needsPrune || this.#earlierCursor !== null
+    return this.#state.needsPrune === true && this.#pruneCursor === undefined
+  }
+
+  #planPrune(): void {
+    const isDue = this.parts.options.prune || (this.#state.needsPrune && this.#state.provenGeneration !== undefined)
+    this.#pruneCursor = isDue ? null : undefined
   }
 
   /** The age of the newest state of the source that the target is known to have. */
   get lagSeconds(): number {
-    return Math.max(0, Date.now() - Math.max(this.#syncedAtMs, this.#idleUntilMs)) / 1000
+    return Math.max(0, Date.now() - Math.max(this.#state.syncedAtMs, this.#idleUntilMs)) / 1000
   }
 
   /** Does the checks that are due, and copies one page. Returns false when `--once` is done. */
@@ -177,10 +186,10 @@ export class MirrorLoop {
   async #step(): Promise<boolean> {
     const { from, to, target, options } = this.parts
     if (performance.now() >= this.#generationCheckAt) await this.#checkGeneration()
-    if (target.doubts.size > 0 && performance.now() >= this.#recheckAt) await this.#recheck()
-    if (performance.now() >= this.#retrySkippedAt) await this.#retrySkipped()
     if (target.doubts.size > DOUBTS_MAX && (!options.once || this.#wholeSince !== null)) await delay(RECHECK_MS)
     else await this.#copyPage()
+    if (target.doubts.size > 0 && performance.now() >= this.#recheckAt) await this.#recheck()
+    if (performance.now() >= this.#retrySkippedAt) await this.#retrySkipped()
     if (this.#pruneCursor !== undefined && this.#passes > 0) await this.#prunePage(this.#pruneCursor)
     // Two passes are needed: the first may have begun before a restart of the mirror, or before a long copy.
     const isCopied = this.#passes > 1 && this.isCaughtUp && this.#pruneCursor === undefined
@@ -196,31 +205,25 @@ export class MirrorLoop {
   save(writing: readonly string[] = []): Promise<void> {
     const { to, store, target } = this.parts
     const doubts = [...new Set([...target.doubts, ...writing])]
-    return to.ask(
-      store.save({
-        cursor: this.#cursor,
-        doubts,
-        syncedAtMs: this.#syncedAtMs,
-        generation: this.#generation,
-        skipped: [...target.skipped.keys()],
-        targetId: to.connection.clusterId,
-        sourceGeneration: this.#sourceGeneration,
-        needsPrune: this.needsPrune || undefined,
-      }),
-    )
+    const cursor = this.#state.cursor ?? this.#expiredCursor
+    const state = { ...this.#state, cursor, doubts, skipped: [...target.skipped.keys()] }
+    // A run that ends before it has returned to the earlier cursor loses it.
+    const isLosing = this.#earlierCursor !== null
+    return to.ask(store.save(isLosing ? { ...state, needsPrune: true, provenGeneration: undefined } : state))
   }
 
   /** Checks whether the target bucket was cleared or deleted. If so, it starts over and returns true. */
   async #checkGeneration(): Promise<boolean> {
     const { to, target } = this.parts
-    const known = this.#generation
-    const current = (await to.ask(generationOf(to.connection, target.bucket.name))) ?? known
+    const known = this.#state.generation
+    const current = await to.ask(generationOf(to.connection, target.bucket.name, 'one'))
     const isDropped = known !== null && current !== known
     if (isDropped) {
-      await this.#startOver('the target was cleared or deleted, so all keys are copied again')
-      this.#needsPrune = false
+      this.#state.needsPrune = false
+      this.#state.provenGeneration = undefined
+      await this.#startOver('the target was cleared or deleted, so all keys are copied again', null)
     }
-    this.#generation = current
+    this.#state.generation = current
     this.#generationCheckAt = performance.now() + RECHECK_MS
     return isDropped
   }
@@ -229,34 +232,63 @@ export class MirrorLoop {
    * Throws if the source has a loss, or was cleared under `--into`. Call it between reading the source and writing the
    * target: a loss is recorded only just before its partitions can be read again, and a cleared source reads as if its
    * keys were deleted. `isPage` skips the check for a clear, because the feed refuses a cursor after one. The first
-   * page has no cursor, so `#copyPage` checks that one itself.
+   * page has no cursor, so `#askFeed` checks that one itself.
    */
   async #confirmSource({ isPage = false } = {}): Promise<JsonObject> {
     const { from } = this.parts
     const cluster = await from.ask(from.connection.confirm())
-    refuseSourceWithLoss(from, this.parts.source)
+    await refuseSourceWithLoss(this.parts, this.parts.source)
     if (!isPage) await this.#checkSourceGeneration()
     return cluster
   }
 
   async #checkSourceGeneration(): Promise<void> {
-    if (this.#sourceGeneration === undefined) return
-    const { from, source } = this.parts
-    const current = await from.ask(generationOf(from.connection, source.name, 'all'))
-    refuseClearedSource(this.parts, this.#sourceGeneration, current)
+    if (this.#state.sourceGeneration !== undefined)
+      refuseClearedSource(this.parts, this.#state.sourceGeneration, await this.#askSourceGeneration())
   }
 
-  async #startOver(warning: string): Promise<void> {
-    const { source, options, warn, prepare } = this.parts
+  #askSourceGeneration(): Promise<number> {
+    const { from, source } = this.parts
+    return from.ask(generationOf(from.connection, source.name, 'all'))
+  }
+
+  /** Whether keys that the source has just reported as absent may be deleted, because no rollback or clear took them. */
+  async #mayDelete(): Promise<boolean> {
     await this.#confirmSource()
-    if (this.#cursor !== null) {
+    if (this.parts.options.prune) return true
+    const proven = this.#state.provenGeneration
+    if (proven !== undefined && (await this.#askSourceGeneration()) > proven) this.#missDeletes(false)
+    if (this.#state.needsPrune && this.#state.provenGeneration === undefined) return false
+    if (this.#state.cursor === null || typeof (await this.#askFeed(1, 0)) !== 'string') return true
+    // The next page finds the cursor expired too. Until then, no prune and no `--once` may finish.
+    this.#passes = 0
+    return false
+  }
+
+  #missDeletes(keepsProof: boolean): void {
+    this.#state.needsPrune = true
+    if (!keepsProof) this.#state.provenGeneration = undefined
+    this.#planPrune()
+  }
+
+  /** Records that the target has no key which the source lacks. */
+  async #prove(): Promise<void> {
+    this.#state.needsPrune = false
+    this.#state.provenGeneration = await this.#askSourceGeneration()
+  }
+
+  async #startOver(warning: string, expiredCursor: string | null): Promise<void> {
+    const { source, warn, prepare } = this.parts
+    await this.#confirmSource()
+    if (this.#state.cursor !== null) {
       warn(warning)
       this.fullCopies++
     }
-    this.#cursor = this.#earlierCursor = this.#passBeganAtMs = null
+    this.#state.cursor = this.#earlierCursor = this.#passBeganAtMs = null
     this.#passes = 0
     this.isCaughtUp = false
-    if (options.prune) this.#pruneCursor = null
+    this.#expiredCursor = expiredCursor
+    this.#planPrune()
     const [{ settings }] = await prepare()
     if (settings['conflict'] !== source.settings['conflict'])
       throw new CommandError(`${quote(source.name)} now has another mode in both clusters; start the mirror again`)
@@ -271,34 +303,40 @@ export class MirrorLoop {
     return target.doubts.size > 0 ? Math.min(waitMs, RECHECK_MS) : waitMs
   }
 
+  /** Returns the page after the cursor, or the cause for which the source cannot continue from it. */
+  async #askFeed(limit: number, waitMs: number): Promise<JsonObject | string> {
+    const { from, source, options } = this.parts
+    const query = { cursor: this.#state.cursor ?? undefined, shard: options.shard, limit }
+    const path = `/v1/changes/${encodeURIComponent(source.name)}?skipLost=true`
+    const answer = await from.ask(from.connection.ask(feedRequest(path, query, waitMs)))
+    const problem = jsonObject(answer.status === 200 ? {} : jsonBody(answer))
+    const code = textAt(problem, 'code')
+    if (this.#state.cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor'))
+      return `${code}: ${textAt(problem, 'cause') ?? 'unknown'}`
+    // A first page sets the generation of all later cursors, and a deleted bucket has no feed.
+    if (this.#state.cursor === null || code === 'no-feed') await this.#checkSourceGeneration()
+    return await from.ask(Promise.try(() => expectJson(answer, 'cursor')))
+  }
+
   async #copyPage(): Promise<void> {
     const { from, to, source, target, options } = this.parts
+    if (this.#state.cursor === null && (await this.#isTargetEmpty())) await this.#prove()
     const waitMs = this.#waitMs()
-    const query = { cursor: this.#cursor ?? undefined, shard: options.shard, limit: PAGE_KEYS }
-    const path = `/v1/changes/${encodeURIComponent(source.name)}?skipLost=true`
     if (waitMs > 0) this.#idleUntilMs = Date.now() + waitMs
-    const answer = await from.ask(from.connection.ask(feedRequest(path, query, waitMs)))
-    this.#syncedAtMs = Math.max(this.#syncedAtMs, Math.min(this.#idleUntilMs, Date.now()))
+    const page = await this.#askFeed(PAGE_KEYS, waitMs)
+    this.#state.syncedAtMs = Math.max(this.#state.syncedAtMs, Math.min(this.#idleUntilMs, Date.now()))
     this.#idleUntilMs = 0
-    const code = answer.status === 200 ? null : textAt(jsonObject(jsonBody(answer)), 'code')
-    if (this.#cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor')) {
-      this.#needsPrune = options.into !== undefined
-      const rest = options.prune ? '' : '; keys that were deleted meanwhile stay in the target until a run with --prune'
-      return await this.#startOver(
-        `the source cannot continue from the cursor (${code}), so all keys are compared again${rest}`,
-      )
+    if (typeof page === 'string') {
+      this.#missDeletes(page === 'cursor-expired: too-old')
+      const rest = this.needsPrune ? 'stay in the target until a run with --prune' : 'are deleted'
+      const warning = `the source cannot continue from the cursor (${escapeText(page)}), so all keys are compared again; those that it lacks ${rest}`
+      return await this.#startOver(warning, this.#state.cursor)
     }
-    // A first page sets the generation of all later cursors, and a deleted bucket has no feed.
-    if (this.#cursor === null || code === 'no-feed') await this.#checkSourceGeneration()
-    const page = await from.ask(Promise.try(() => expectJson(answer, 'cursor')))
     this.#passBeganAtMs ??= Date.now()
     this.isCaughtUp &&= !flagAt(page, 'more')
-    const values = new Map(
-      objectsAt(page, 'changes').map((item) => [
-        textAt(item, 'key') ?? '',
-        flagAt(item, 'deleted') ? [] : valuesIn(item),
-      ]),
-    )
+    const values = new Map<string, ExportRecord['values'] | null>()
+    for (const item of objectsAt(page, 'changes'))
+      values.set(textAt(item, 'key') ?? '', flagAt(item, 'deleted') ? [] : valuesIn(item))
     for (const key of textsAt(page, 'lost')) values.set(key, null)
     // A loss is not a change, so an empty page does not show that the source is intact.
     await this.#confirmSource({ isPage: true })
@@ -308,17 +346,15 @@ export class MirrorLoop {
       await this.save([...values.keys()])
       const records = [...values].flatMap(([key, known]) => (known === null ? [] : [{ key, values: known }]))
       await to.ask(target.apply(records, 'quorum'))
-      await this.#copyKeys(
-        [...values.keys()].filter((key) => values.get(key) === null),
-        'quorum',
-      )
+      const unread = [...values.keys()].filter((key) => values.get(key) === null)
+      await this.#copyKeys(unread, 'quorum')
     }
-    this.#cursor = textAt(page, 'cursor')
+    this.#state.cursor = textAt(page, 'cursor')
     if (!flagAt(page, 'more') && this.#earlierCursor !== null) {
-      this.#cursor = this.#earlierCursor
+      this.#state.cursor = this.#earlierCursor
       this.#earlierCursor = null
     } else if (!flagAt(page, 'more')) {
-      this.#syncedAtMs = this.#passBeganAtMs
+      this.#state.syncedAtMs = this.#passBeganAtMs
       this.#passBeganAtMs = null
       this.#passes++
       this.isCaughtUp = true
@@ -346,13 +382,8 @@ export class MirrorLoop {
         for (const { key } of records) absent.delete(key)
         await to.ask(target.apply(records, level))
       }
-      if (absent.size > 0) await this.#confirmSource()
-      await to.ask(
-        target.apply(
-          [...absent].map((key): ExportRecord => ({ key, values: [] })),
-          level,
-        ),
-      )
+      const deletions = [...absent].map((key): ExportRecord => ({ key, values: [] }))
+      if (deletions.length > 0 && (await this.#mayDelete())) await to.ask(target.apply(deletions, level))
     }
   }
 
@@ -382,20 +413,33 @@ export class MirrorLoop {
     this.#recheckAt = target.doubts.size === 0 ? 0 : now + Math.max(RECHECK_MS, now - beganAt)
   }
 
-  /**
-   * Compares one page of the target's keys with the source, and deletes those that the source lacks. Each key must have
-   * only one writer, so a shard prunes only its own keys, which it knows by their partition in the source.
-   */
+  /** Compares one page of the target's keys with the source, and deletes those that the source lacks. */
   async #prunePage(cursor: string | null): Promise<void> {
+    const page = await this.#listTarget(cursor)
+    await this.save(page.keys)
+    await this.#copyKeys(page.keys, 'quorum')
+    if (this.#passes === 0 || this.#pruneCursor === undefined) return
+    this.#mayHideKeys ||= page.mayLackKeys
+    if (page.cursor === null && this.#mayHideKeys) this.#state.needsPrune = true
+    else if (page.cursor === null) await this.#prove()
+    this.#pruneCursor = page.cursor ?? undefined
+  }
+
+  async #isTargetEmpty(): Promise<boolean> {
+    let page = await this.#listTarget(null)
+    while (page.keys.length === 0 && !page.mayLackKeys && page.cursor !== null)
+      page = await this.#listTarget(page.cursor)
+    return page.keys.length === 0 && !page.mayLackKeys
+  }
+
+  /** Each key must have only one writer, so a shard lists only its own, which it knows by their partition in the source. */
+  async #listTarget(cursor: string | null): ReturnType<typeof listPage> {
     const { to, source, target, options } = this.parts
     const listing = { bucket: target.bucket.name, prefix: '', levels: ['quorum'], cursor } as const
     const page = await to.ask(listPage(to.connection, listing, PAGE_KEYS))
     const [index, count = 1] = (options.shard ?? '0/1').split('/').map(Number)
     const partitions = numberAt(await this.#confirmSource(), 'partitions') ?? 1
     const keys = page.keys.filter((key) => partitionOfHash(keyHash(source.name, key), partitions) % count === index)
-    await this.save(keys)
-    await this.#copyKeys(keys, 'quorum')
-    this.#pruneCursor = page.cursor ?? undefined
-    if (page.cursor === null) this.#needsPrune = false
+    return { ...page, keys }
   }
 }

@@ -4,7 +4,7 @@
 // The position may exceed the value limit. It is then written in parts to one of two slots, and a head record names
 // the current slot. The head is written last, so a mirror that dies in between leaves the earlier position intact.
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { bucketPath, kvPath } from '../../clients/client/transport/http.ts'
 import { type Answer, expectSuccess } from '../command/answers.ts'
 import { flagAt, jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
@@ -18,28 +18,21 @@ export interface MirrorState {
   readonly doubts: readonly string[]
   /** The target has everything that the source had at this time. */
   readonly syncedAtMs: number | null
-  /** The generation of the target bucket that got those changes. Null if the target does not report it. */
+  /** The generation of the target bucket that got those changes. Null before the first. */
   readonly generation: number | null
   /** The keys that the cursor has passed although they could not be copied. */
   readonly skipped: readonly string[]
-  /**
-   * The id of the cluster that got the changes. It is stored because a restore can copy this record to another cluster.
-   * Null in a state from release 0.3.0.
-   */
+  /** The cluster that got the changes, since a restore can copy this record to another. Null in a state of 0.3.0. */
   readonly targetId: string | null
   /** With `--into`: the generation of the source bucket that the target is a copy of. */
   readonly sourceGeneration?: number | undefined
-  /** With `--into`: a cursor has expired or was lost since the last prune, so deletes may have been missed. */
+  /** A cursor has expired or was lost since the last prune, so deletes may have been missed. */
   readonly needsPrune?: boolean | undefined
-}
-
-export const NO_STATE: MirrorState = {
-  cursor: null,
-  doubts: [],
-  syncedAtMs: null,
-  generation: null,
-  skipped: [],
-  targetId: null,
+  /**
+   * The proof that allows a prune without `--prune`: the target was empty or pruned when the source had this
+   * generation, and no rollback or loss was seen since. A key that only the target has was then deleted in the source.
+   */
+  readonly provenGeneration?: number | undefined
 }
 
 /** The head record of one shard's state. */
@@ -103,7 +96,7 @@ export class StateStore {
         if (part === null) return 'damaged'
         parts.push(part)
       }
-      if (digestOf(Buffer.concat(parts)) !== textAt(state, 'sha256')) return 'damaged'
+      if (hash('sha256', Buffer.concat(parts), 'base64url') !== textAt(state, 'sha256')) return 'damaged'
       state = objectOf(Buffer.concat(parts))
     }
     if (!state.has('cursor')) return 'damaged'
@@ -116,6 +109,7 @@ export class StateStore {
       targetId: textAt(state, 'targetId'),
       sourceGeneration: numberAt(state, 'sourceGeneration') ?? undefined,
       needsPrune: flagAt(state, 'needsPrune') || undefined,
+      provenGeneration: numberAt(state, 'provenGeneration') ?? undefined,
     }
   }
 
@@ -153,8 +147,8 @@ export class StateStore {
     const parts = Math.ceil(bytes.length / size)
     for (let at = 0; at < parts; at++)
       if (!(await this.#put(`${this.#key}/${slot}/${at}`, bytes.subarray(at * size, (at + 1) * size)))) return false
-    if (!(await this.#put(this.#key, Buffer.from(JSON.stringify({ slot, parts, sha256: digestOf(bytes) })))))
-      return false
+    const head = { slot, parts, sha256: hash('sha256', bytes, 'base64url') }
+    if (!(await this.#put(this.#key, Buffer.from(JSON.stringify(head))))) return false
     this.#slot = slot
     return true
   }
@@ -186,8 +180,4 @@ export class StateStore {
 
 function objectOf(bytes: Buffer): JsonObject {
   return jsonObject(parseJson(bytes.toString()))
-}
-
-function digestOf(bytes: Buffer): string {
-  return createHash('sha256').update(bytes).digest('base64url')
 }

@@ -44,19 +44,16 @@ export async function prepareTarget(connection: Connection, { name, settings }: 
 }
 
 /**
- * Returns the bucket's generation, which rises with every clear or deletion, or null from nodes before release 0.3.0.
- * Nodes learn of a new generation at slightly different times, so `all` returns the highest that any of them reports.
+ * Returns the bucket's generation, which rises with every clear or deletion. Nodes learn of a new generation at
+ * slightly different times, so `all` returns the highest that any of them reports.
  */
-export async function generationOf(
-  connection: Connection,
-  bucket: string,
-  nodes: 'one' | 'all' = 'one',
-): Promise<number | null> {
+export async function generationOf(connection: Connection, bucket: string, nodes: 'one' | 'all'): Promise<number> {
   const answer = await connection.askWithQuorum(bucketPath(bucket))
   expectJson(answer, 'n')
   const others = nodes === 'all' ? await connection.askEach(bucketPath(bucket)) : []
   const generations = [answer, ...others].flatMap(({ headers }) => headers.get('quorate-generation') ?? [])
-  return generations.length === 0 ? null : Math.max(...generations.map(Number))
+  if (generations.length > 0) return Math.max(...generations.map(Number))
+  throw new CommandError('the mirror needs the header Quorate-Generation; let your proxy pass it on')
 }
 
 /**

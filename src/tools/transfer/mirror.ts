@@ -10,8 +10,10 @@ import type { Warn } from './environment.ts'
 import { hasPendingHints } from './hints.ts'
 import { claimTarget, lookUpNamedTarget } from './mirror-into.ts'
 import { MirrorLoop, type MirrorOptions, type MirrorParts, refuseSourceWithLoss, type Side } from './mirror-loop.ts'
-import { type MirrorState, namedSourceId, NO_STATE, StateStore } from './mirror-state.ts'
+import { type MirrorState, namedSourceId, StateStore } from './mirror-state.ts'
 import { MirrorTarget, prepareTarget } from './mirror-target.ts'
+
+const NO_STATE = { cursor: null, doubts: [], skipped: [], syncedAtMs: null, generation: null }
 
 export async function prepareMirror(from: Side, to: Side, options: MirrorOptions, warn: Warn): Promise<MirrorLoop> {
   const { into, cursorBucket, shard = '0/1' } = options
@@ -23,63 +25,60 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
       )
     if (into === options.bucket) throw new UsageError('within one cluster, --into must differ from the source --bucket')
   }
-  refuseSourceWithLoss(from)
+  const sourceId = into === undefined ? clusterId : namedSourceId(clusterId, options.bucket)
+  const store = new StateStore(to.connection, cursorBucket, into ?? options.bucket, sourceId, shard)
+  await refuseSourceWithLoss({ from, to, store })
   const prepare = async (): Promise<readonly [Bucket, Bucket]> => {
     const bucket = await lookUpSource(from, options)
-    refuseSourceWithLoss(from, bucket)
+    await refuseSourceWithLoss({ from, to, store }, bucket)
     const target =
       into === undefined ? prepareTarget(to.connection, bucket, warn) : lookUpNamedTarget(to.connection, bucket, into)
     return [bucket, await to.ask(target)]
   }
   const [source, bucket] = await prepare()
   // This comes before the mirror's own writes, whose hints do no harm.
-  if (options.prune && (await to.ask(hasPendingHints(to.connection, bucket))))
-    warn(`target: ${hintsWarning(bucket.name, 'keys that the source lacks may come back')}`)
-  const sourceId = into === undefined ? clusterId : namedSourceId(clusterId, source.name)
-  const store = new StateStore(to.connection, cursorBucket, bucket.name, sourceId, shard)
-  const parts = {
-    from,
-    to,
-    source,
-    target: new MirrorTarget(to.connection, bucket, warn),
-    store,
-    options,
-    warn,
-    prepare,
-  }
-  return new MirrorLoop(parts, await (into === undefined ? startingState(parts) : claimTarget(parts)))
+  const hasHints = options.prune === true && (await to.ask(hasPendingHints(to.connection, bucket)))
+  if (hasHints) warn(`target: ${hintsWarning(bucket.name, 'keys that the source lacks may come back')}`)
+  const target = new MirrorTarget(to.connection, bucket, warn)
+  const parts = { from, to, source, target, store, options, warn, prepare }
+  return new MirrorLoop(parts, await startingState(parts), hasHints)
 }
 
 /**
- * Returns the state to continue from. A target that was mirrored from a different cluster may be the last copy of that
- * cluster's data, so this throws unless the target is empty or `--new-source` confirms the change.
+ * Stores and returns the state to continue from. A target that was mirrored from a different cluster may be the last
+ * copy of that cluster's data, so this throws unless the target is empty or `--new-source` confirms the change.
  */
-async function startingState({ from, to, source, store, options, warn }: MirrorParts): Promise<MirrorState> {
-  const sourceId = from.connection.clusterId
+async function startingState(parts: MirrorParts): Promise<MirrorState> {
+  const { from, to, target, store, options, warn } = parts
+  const isMove = options.into !== undefined
   const targetId = to.connection.clusterId
+  // The keys are listed before the states, because another shard may be starting too.
+  const readLevels = isMove ? target.bucket.readLevels : (['quorum'] as const)
+  const isEmpty = !(await to.ask(holdsKeys(to.connection, { ...target.bucket, readLevels })))
   const heads = await to.ask(store.heads())
-  const foreign = heads.filter((head) => head.sourceId !== sourceId)
-  // An empty target may have been deleted since the cursors were stored, even if it reports no generation.
-  const isEmpty = !(await to.ask(holdsKeys(to.connection, { ...source, readLevels: ['quorum'] })))
-  const isConfirmed = isEmpty || options.newSource === sourceId
+  const foreign = heads.filter((head) => head.sourceId !== store.sourceId)
+  const isConfirmed = isEmpty || options.newSource === from.connection.clusterId
+  const claim = isMove ? await claimTarget(parts, isEmpty, heads) : null
   // A mirror of 0.3.0 may have stored a cursor for this source without any confirmation.
-  if (foreign[0] && !isConfirmed && (foreign.length === heads.length || options.prune))
+  if (!isMove && foreign[0] && !isConfirmed && (foreign.length === heads.length || options.prune))
     throw new CommandError(
       escapeText(
-        `${quote(source.name)} in the target was mirrored from the cluster ${foreign[0].sourceId}, but --from leads to a different cluster, so no key was changed. If the source has lost its data, mirror the other way first. To let it overwrite and delete the target's keys, add --new-source ${sourceId}`,
+        `${quote(options.bucket)} in the target was mirrored from the cluster ${foreign[0].sourceId}, but --from leads to a different cluster, so no key was changed. If the source has lost its data, mirror the other way first. To let it overwrite and delete the target's keys, add --new-source ${store.sourceId}`,
       ),
     )
   const stored = await to.ask(store.load())
-  if (stored === 'damaged') warn('the stored cursor is damaged, so all keys are compared again')
-  let state = stored !== 'damaged' && stored ? stored : NO_STATE
-  if ((state.targetId ?? targetId) !== targetId) {
-    warn('the stored cursor was written for a different target cluster, so all keys are compared again')
-    state = NO_STATE
-  }
-  if (isEmpty) state = { ...state, cursor: null }
+  const isOwn = stored !== null && stored !== 'damaged' && (stored.targetId ?? targetId) === targetId
+  if (stored !== null && !isOwn)
+    warn('the stored cursor is damaged or was written for a different target cluster, so all keys are compared again')
+  const shards = Number(options.shard?.split('/')[1] ?? 1)
+  // Whether an earlier mirror has copied keys under a cursor from which this one cannot continue.
+  const needsPrune = stored !== null || options.newSource !== undefined || heads.some((head) => head.shards !== shards)
+  const isCurrent = isOwn && (claim === null || claim.generation === stored.generation)
+  const earlier = isCurrent ? stored : { ...NO_STATE, needsPrune }
+  const state = { ...earlier, ...claim, targetId, cursor: isEmpty ? null : earlier.cursor }
   // The target must name a source at all times, so the new one is stored before the old one is deleted.
-  if (foreign.length > 0) await to.ask(store.save(state))
-  if (isConfirmed) await to.ask(store.forget(isEmpty ? heads : foreign))
+  await to.ask(store.save(state))
+  if (isConfirmed) await to.ask(store.forget(isEmpty && !isMove ? heads : foreign))
   return state
 }
 

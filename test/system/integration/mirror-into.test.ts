@@ -120,21 +120,6 @@ test('names the settings that the target lacks, and leaves them', async () => {
   expect(await run('--once', '--into', 'volatile')).toMatchObject({ status: 0, stderr: saying('durability=memory') })
 })
 
-test('after its cursor has expired, every run fails and asks for a prune until one has finished', async () => {
-  const { source, target, run, catchUp } = await move(['gone', 'kept'])
-  await catchUp()
-  await db.bucket(source).delete('gone')
-  vi.spyOn(node, 'changes').mockResolvedValueOnce({ type: 'cursor-expired', cause: 'too-old' })
-  const asksForPrune = async (...flags: string[]) => {
-    const { status, stderr } = await run('--once', ...flags)
-    expect(status).toBe(stderr.includes('--once --prune') ? 1 : 0)
-    return status === 1
-  }
-  expect([await asksForPrune(), await asksForPrune()]).toEqual([true, true])
-  expect([await asksForPrune('--prune'), await asksForPrune()]).toEqual([false, false])
-  expect(await keysOf(target)).toEqual(['kept'])
-})
-
 test('--from-start does not hide that the stored cursor cannot be continued', async () => {
   const { target, run, catchUp } = await move(['a'])
   await catchUp()
@@ -162,14 +147,17 @@ test('names the quorums that differ, with a command that the target accepts', as
   expect(await db.bucketSettings(target)).toMatchObject({ w: 3, sloppy: false })
 })
 
-test('--once copies what arrives while it waits for hints, and warns of those that remain', async () => {
-  const { source, target, catchUp } = await move([])
+test('--once copies what arrives while it waits for hints, and fails if some remain', async () => {
+  const { source, target, run, catchUp } = await move([])
   const awaitHints = vi.spyOn(node.status, 'awaitHints')
   awaitHints.mockImplementationOnce(() => put(source, 'hinted').then(() => 'none'))
   expect(await catchUp()).toMatchObject({ written: 1, warnings: [] })
   awaitHints.mockResolvedValue('undeliverable')
-  const warnings = [target, source].map((name) => saying(`"${name}" were still waiting as hints`))
-  expect(await catchUp('--prune')).toMatchObject({ warnings })
+  const failsFor = (name: string) => ({ status: 1, stderr: saying(`"${name}" were still waiting as hints`) })
+  expect(await run('--once')).toMatchObject(failsFor(source))
+  awaitHints.mockResolvedValue('none').mockResolvedValueOnce('undeliverable')
+  expect(await run('--once', '--prune')).toMatchObject(failsFor(target))
+  await catchUp('--prune')
 })
 
 describe.for(['clear', 'deletion'])('after a %s of the source', (kind) => {
@@ -218,7 +206,7 @@ test('exits when its target is deleted, and does not create it again', async () 
 
 test.for([true, false])('a kill within the first page hides no later delete (all members up: %s)', async (isWhole) => {
   if (!isWhole) vi.spyOn(MirrorTarget.prototype, 'isWhole').mockResolvedValue(false)
-  const { source, target, line, catchUp } = await move(['gone', 'kept', 'slow'])
+  const { source, target, line, run } = await move(['gone', 'kept', 'slow'])
   const gate = slowDown(node, 'put')
   const child = spawn(process.execPath, [MAIN, ...line], { env: WITHOUT_SETTINGS, stdio: 'ignore' })
   onTestFinished(() => void child.kill('SIGKILL'))
@@ -227,7 +215,8 @@ test.for([true, false])('a kill within the first page hides no later delete (all
   await once(child, 'close')
   gate.resolve()
   await db.bucket(source).delete('gone')
-  expect(await catchUp()).toMatchObject({ deleted: 1, inDoubt: isWhole ? 0 : 3 })
+  const { status, stdout } = await run('--once', '--json')
+  expect([status, JSON.parse(stdout)]).toMatchObject([isWhole ? 0 : 1, { deleted: 1, inDoubt: isWhole ? 0 : 3 }])
   expect(await keysOf(target)).toEqual(['kept', 'slow'])
   expect(await storedTexts(url, target, 'slow')).toEqual(['v'])
 })

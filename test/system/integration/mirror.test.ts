@@ -74,16 +74,11 @@ async function filled(name: string, keys: string[], settings: BucketChanges = {}
   return bucket
 }
 
+const runOnce = (bucket: string, ...flags: string[]): Promise<Ran> =>
+  runCli(['mirror', ...sides(), '--bucket', bucket, '--once', '--json', ...flags])
+
 async function mirrorOnce(bucket: string, ...flags: string[]): Promise<Record<string, unknown>> {
-  const { status, stdout, stderr } = await runCli([
-    'mirror',
-    ...sides(),
-    '--bucket',
-    bucket,
-    '--once',
-    '--json',
-    ...flags,
-  ])
+  const { status, stdout, stderr } = await runOnce(bucket, ...flags)
   expect(status, stderr).toBe(0)
   return { ...(JSON.parse(stdout) as object), stderr }
 }
@@ -216,7 +211,12 @@ describe('quorate mirror', () => {
     expect(await mirrorOnce('copy')).toMatchObject({ written: 49 })
     await bucket.clear()
     await bucket.set('new', 1)
-    expect(await mirrorOnce('copy')).toMatchObject({ written: 1, deleted: 0, stderr: saying('cursor-expired') })
+    const stdout = saying('"written":1,"deleted":0')
+    expect(await runOnce('copy')).toEqual({ status: 1, stdout, stderr: saying(/cleared.*--once --prune/s) })
+    const mirror = new Mirror('copy', '--metrics-port', '0')
+    expect(await mirror.metric('needs_prune')).toBe(1)
+    await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
+    expect(await mirror.kill('SIGTERM')).toBe(0)
     expect(await mirrorOnce('copy', '--prune')).toMatchObject({ deleted: 49 })
   })
 
@@ -403,7 +403,7 @@ describe('while processes are killed', () => {
     await target.heal()
     await bucket.set('changed', 'new')
     await bucket.delete('deleted')
-    expect(await mirrorOnce('late')).toMatchObject({ stderr: saying('may still get a late write') })
+    expect(await runOnce('late')).toMatchObject({ status: 1, stderr: saying('may still get a late write') })
     expect(await storedTexts(target.urls[1]!, 'late', 'changed')).toEqual(['"new"'])
     await target.restart(0)
     expect((await contents(to, 'late'))['changed']).toHaveLength(2)

@@ -80,19 +80,8 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
   cleanUp.dispose()
   const { written, deleted, unchanged } = target.counts
   const keys = written + deleted + unchanged
-  const skipped = target.skipped.size
-  const inDoubt = target.doubts.size
-  if (inDoubt > 0)
-    warn(
-      io,
-      `${counted(inDoubt, 'key')} may still get a late write; run the mirror again while all nodes of the target are up`,
-    )
-  if (loop.hintsPending) warn(io, `source: ${hintsWarning(flags.bucket, 'the target may lack them')}`)
-  if (loop.needsPrune)
-    warn(
-      io,
-      'a cursor has expired or was dropped, so the target may still have deleted keys; run with --once --prune before you switch',
-    )
+  const flaws = flawsOf(loop)
+  if (!flags.once) for (const flaw of flaws) warn(io, flaw)
   const retries = from.connection.retries + to.connection.retries
   const into = flags.into === undefined ? '' : ` into ${quote(flags.into)}`
   if (flags.json)
@@ -100,24 +89,29 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
       bucket: flags.bucket,
       into: flags.into,
       ...target.counts,
-      inDoubt,
-      skipped,
+      inDoubt: target.doubts.size,
+      skipped: target.skipped.size,
       retries,
       lagSeconds: loop.lagSeconds,
       ...stopwatch.json(keys),
     })
   else await print(io, `${quote(flags.bucket)} mirrored${into} ${stopwatch.describe(keys)}: ${describe(target)}\n`)
-  if (flags.once && stop.signal.aborted)
-    throw new CommandError(
-      'stopped before the target had caught up',
-      statusOfSignal(stop.signal.reason as NodeJS.Signals),
-    )
-  if (flags.once && skipped > 0)
-    throw new CommandError(
-      `${counted(skipped, 'key')} could not be copied, and the target has all others; fix the cause and run the mirror again`,
-    )
-  if (flags.once && loop.needsPrune)
-    throw new CommandError('the move is incomplete, because it may have missed deletes')
+  const signal = stop.signal.reason as NodeJS.Signals | undefined
+  if (flags.once && signal) throw new CommandError('stopped before the target had caught up', statusOfSignal(signal))
+  if (flags.once && flaws.length > 0) throw new CommandError(flaws.join('\n'))
+}
+
+/** The reasons for which the target may differ from the source, although the mirror has caught up. */
+function flawsOf({ parts: { source, target }, hintsPending, needsPrune }: MirrorLoop): string[] {
+  const { skipped, doubts } = target
+  return [
+    skipped.size > 0 && `${counted(skipped.size, 'key')} could not be copied; fix the cause and run the mirror again`,
+    doubts.size > 0 &&
+      `${counted(doubts.size, 'key')} may still get a late write; run the mirror again while all nodes of the target are up`,
+    hintsPending && `source: ${hintsWarning(source.name, 'the target may lack them')}`,
+    needsPrune &&
+      'the target may have keys that the source has deleted or lost; back up the target if you need them, and run the mirror with --once --prune',
+  ].filter((flaw) => flaw !== false)
 }
 
 function describe({ counts: { written, deleted, unchanged }, skipped }: MirrorTarget): string {
@@ -152,6 +146,7 @@ function metricsOf(loop: MirrorLoop): Promise<string> {
   set.gauge('quorate_mirror_lag_seconds', 'How far the target is behind the source.', [[labels, loop.lagSeconds]])
   set.gauge('quorate_mirror_keys_in_doubt', 'Keys that may still get a late write.', [[labels, target.doubts.size]])
   set.gauge('quorate_mirror_keys_skipped', 'Keys that could not be copied.', [[labels, target.skipped.size]])
+  set.gauge('quorate_mirror_needs_prune', '1 while a run with --prune is due.', [[labels, Number(loop.needsPrune)]])
   set.counter('quorate_mirror_keys_total', 'Keys that were compared, by outcome.', by('outcome', target.counts))
   set.counter('quorate_mirror_retries_total', 'Requests and keys that were sent again.', by('side', retries))
   set.counter('quorate_mirror_full_copies_total', 'Starts without a usable cursor.', [[labels, loop.fullCopies]])

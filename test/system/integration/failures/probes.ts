@@ -325,7 +325,7 @@ export const PROBES: Record<string, readonly Probe[]> = {
   'quorate mirror --once from it': [
     async (site) => {
       const { id } = await site.cluster.json<{ id: string }>(site.node, '/v1/cluster')
-      const flags = `--bucket feed --once --from-start --new-source ${id} --retry-for ${site.patience}`
+      const flags = `--bucket feed --once --from-start --prune --new-source ${id} --retry-for ${site.patience}`
       await cli(site, `mirror --from ${site.node.url} --to ${site.standby.node(0).url} ${flags}`)
     },
   ],
