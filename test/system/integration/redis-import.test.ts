@@ -400,7 +400,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
       })
       await two.client.pipeline('ACL SETUSER reader resetkeys ~a')
       expect(await runImport(asReader, ...SCRATCH)).toEqual({
-        status: 0,
+        status: 1,
         stdout: saying('2 of 2'),
         stderr: saying('allow +cluster|nodes'),
       })
