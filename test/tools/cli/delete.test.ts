@@ -69,7 +69,8 @@ test('a delete says if it leaves a value that its context has not seen', async (
   const { port } = await serve()
   const env = { QUORATE_URL: `127.0.0.1:${port}`, QUORATE_TOKEN: 'admin' }
   const cli = (line: string) => runCli(line.split(' '), { env })
-  const put = async (line: string): Promise<string> => JSON.parse((await cli(`put ${line} --json`)).stdout).context
+  const put = async (line: string) =>
+    (JSON.parse((await cli(`put ${line} --json`)).stdout) as { context: string }).context
   const leaves = { status: 0, stderr: saying('keeps a newer value') }
 
   const replaced = await put('b replaced old')
