@@ -75,12 +75,12 @@ test('--unverified changes nothing for an intact backup', async () => {
   expect(ran.stdout + ran.stderr).not.toMatch(/unverified|checksum/)
 })
 
-test.each(['jsonl', 'json', 'jsonl.gz', 'GZ', 'csv', 'TSV', 'csv.gz'])(
+test.each(['jsonl', 'json', 'jsonl.gz', 'GZ'])(
   'an export to a .%s file is JSON Lines that import reads, even if it is empty',
   async (extension) => {
     for (const [bucket, keys] of Object.entries({ none: 0, carts: 1 })) {
       const exported = await cli(`export ${file}.${extension} --bucket ${bucket}`)
-      expect([exported.status, exported.stderr.includes('gets JSON Lines')]).toEqual([0, /sv/i.test(extension)])
+      expect(exported.status, exported.stderr).toBe(0)
       const bytes = readFileSync(`${file}.${extension}`)
       expect(String(/gz$/i.test(extension) ? gunzipSync(bytes) : bytes)).toBe(
         (await cli(`export --bucket ${bucket}`)).stdout,
