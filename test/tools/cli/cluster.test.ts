@@ -225,11 +225,10 @@ test('replace fails if the replacement is already a member', async () => {
   expect([status, stderr]).toEqual([1, expect.stringContaining('member-exists')])
 })
 
-test('status names the command that cancels a replacement, and a plan names what it sets off', async () => {
+test('a plan names what it sets off', async () => {
   const replacements = [{ member: 'a', with: 'd' }]
   const setsOff = [{ member: 'a', with: 'd', change: 'remove' }]
   node = await fakeNode(() => ({ status: 200, body: { ...plan, replacements, setsOff } }))
-  expect((await runCli(['cluster', '--url', node.url])).stderr).toContain('"quorate cluster cancel a"')
   for (const line of ['plan --weigh b=2', 'set b --weight 2'])
     expect((await runCli(['cluster', ...line.split(' '), '--url', node.url])).stderr).toContain(
       'sets off the pending replacement of a by d: a is removed without a handover',
@@ -264,13 +263,13 @@ test.for<[object, string]>([
 })
 
 test('status --wait shows the change in progress and waits for it', async () => {
+  const findings = [{ code: 'change-running', severity: 'info', message: 'd is joining.' }]
   node = await fakeNode(({ url }) => ({
     status: 200,
-    body:
-      url === '/v1/cluster' ? { id: 'x', name: 'c', partitions: 8, members: [], change, replacements: [] } : settled,
+    body: url === '/v1/cluster' ? { id: 'x', name: 'c', partitions: 8, members: [], change, findings } : settled,
   }))
   const { status, stderr } = await runCli(['cluster', '--wait', '--url', node.url])
-  expect([status, stderr]).toEqual([0, expect.stringContaining('d joins; waiting for d')])
+  expect([status, stderr]).toEqual([0, expect.stringContaining('d is joining.')])
 })
 
 test.each([[[]], [['--json']]])('status --wait %j lists only the members after the change', async (flags) => {
@@ -301,16 +300,6 @@ test.each([[[]], [['--wait']]])('status %j prints each finding once on stderr, a
       'info: d is joining. Wait. [change-running]',
     ],
   ])
-})
-
-test('status shows the countdown or the obstacle of an automatic removal', async () => {
-  const removals = [
-    { host: 'a', state: 'waiting', remainingMs: 600_000, obstacle: null },
-    { host: 'b', state: 'blocked', remainingMs: 0, obstacle: 'Why.' },
-  ]
-  node = await fakeNode(() => ({ status: 200, body: { id: 'x', members: [], removals } }))
-  const { stderr } = await runCli(['cluster', '--url', node.url])
-  expect(stderr).toMatch(/a will be removed automatically in 10\.0 min.*b cannot be removed automatically\. Why\./s)
 })
 
 test('plan names the members whose absence risks quorums, and accepts weights and zones', async () => {
