@@ -12,7 +12,7 @@ import { checkWatermarks, type Members, tagOf, type Watermarks } from './rollbac
 
 export interface Expired {
   readonly type: 'cursor-expired'
-  /** `lost-keys` is a cursor that is too old, in a bucket with an open loss. `cleared` includes a deleted bucket. */
+  /** `lost-keys` is a cursor that is too old, in a bucket that may have lost keys since. `cleared` includes a deleted bucket. */
   readonly cause: 'too-old' | 'rollback' | 'cleared' | 'lost-keys' | 'unknown'
 }
 
@@ -23,8 +23,8 @@ export interface ExpiryDeps {
   readonly featureLevels: FeatureSupport
   readonly replicaClocks: Pick<ReplicaClocks, 'current'>
   readonly memberTable: () => MemberTable | null
-  /** Whether an open loss may include keys of the bucket. */
-  readonly hasLostKeys: (view: ClusterView, stored: string) => boolean
+  /** Whether a loss may include keys of the bucket. `all` also counts the losses that were accepted. */
+  readonly hasLostKeys: (view: ClusterView, stored: string, among: 'open' | 'all') => boolean
 }
 
 interface Query {
@@ -90,7 +90,9 @@ export function refusalOf(
     }
   if (undone > 0) return { type: 'cursor-expired', cause: 'rollback' }
   if (!isTooOld) return null
-  if (deps.hasLostKeys(view, stored)) return { type: 'cursor-expired', cause: 'lost-keys' }
+  // Every loss ends a storage, so an accepted one is from before the cursor if all the cursor's storages remain.
+  const among = watermarks.marks.every(({ storage }) => members.storages.has(storage)) ? 'open' : 'all'
+  if (deps.hasLostKeys(view, stored, among)) return { type: 'cursor-expired', cause: 'lost-keys' }
   // A strict write is on more replicas than are unchecked, so one of the others would show that it was undone.
   const isRollbackRuledOut = intact > 0 && unchecked <= size - scan
   return { type: 'cursor-expired', cause: isRollbackRuledOut ? 'too-old' : 'unknown' }

@@ -117,14 +117,14 @@ export class LossTable {
     return latest?.foundAtMs ?? 0
   }
 
-  /** The open losses that may include keys of the bucket. A loss that names no partitions may include any key. */
-  affecting({ ring, settingsOf }: ClusterView, bucket: string): readonly Loss[] {
+  /** Those of `losses` that may include keys of the bucket. A loss that names no partitions may include any key. */
+  affecting({ ring, settingsOf }: ClusterView, bucket: string, losses: readonly Loss[] = this.#open): readonly Loss[] {
     const { settings } = settingsOf(bucket)
     const hasPartitionOfBucket = ({ partitions }: Loss): boolean => {
       for (let at = 0; at < ring.partitions; at++) if (hasBit(partitions, partitionId(at, settings.n))) return true
       return partitions.length === 0
     }
-    return this.#open.filter((loss) => concerns(loss, bucket, settings) && hasPartitionOfBucket(loss))
+    return losses.filter((loss) => concerns(loss, bucket, settings) && hasPartitionOfBucket(loss))
   }
 
   /** Records that a bucket has begun empty under this stored name, after these losses were found. */

@@ -276,6 +276,12 @@ describe('the cause of a 410', () => {
     expect(await answersTo([cursor!])).toEqual(['continues'])
     await purge(story)
     expect(await answersTo([cursor!])).toEqual(['lost-keys'])
+
+    for (const { losses } of cluster.hosts.map(componentsOf)) losses.settle(losses.open)
+    expect(await answersTo([cursor!])).toEqual(['lost-keys'])
+    const [later] = await story.positions()
+    await purge(story)
+    expect(await answersTo([later!])).toEqual(['too-old'])
   })
 
   test('is cleared after a clear, and unknown after a change of the feed epoch', async () => {
