@@ -154,6 +154,28 @@ remove() {
   for name in $names; do quorate cluster remove "$name" "${@:2}" || return; done
 }
 
+# schedule_backups [OPTION…]: creates the service quorate-backup on this manager. It makes a backup now and again a day after each one,
+# in the volume quorate-backups. A file is named after its weekday, so the volume holds a week of them. The service needs the secrets
+# backup-token and quorate-ca. The options go to `docker service create`.
+schedule_backups() {
+  local manager
+  manager=$(docker info -f '{{.Swarm.NodeID}}') || return
+  docker service create --name quorate-backup --detach --with-registry-auth --constraint "node.id==$manager" \
+    --restart-condition any --restart-delay 24h --network quorate --endpoint-mode dnsrr \
+    --init --read-only --cap-drop ALL --no-healthcheck --mount source=quorate-backups,target=/data \
+    --secret backup-token -e QUORATE_TOKEN_FILE=/run/secrets/backup-token --secret quorate-ca -e QUORATE_TLS_CA=/run/secrets/quorate-ca \
+    -e QUORATE_URL="${QUORATE_URL:-quorate:7480}" --entrypoint sh "$@" "${QUORATE_IMAGE:?export it first}" \
+    -c 'exec node /app/dist/main.js backup "/data/$(node -p "Date().slice(0, 3)").backup" --retry-for 10m'
+}
+
+# backups [FILE]: lists the files of `schedule_backups`, the newest first, or writes one of them to stdout.
+backups() {
+  local command=(ls -lt /data)
+  [[ $# -eq 0 ]] || command=(cat "/data/$1")
+  docker run --rm --network none --log-driver none --no-healthcheck -v quorate-backups:/data --entrypoint "${command[0]}" \
+    "${QUORATE_IMAGE:?export it first}" "${command[@]:1}"
+}
+
 # Prints the name of the secret that holds a file of the credentials, and creates the secret if the file has changed.
 _quorate_secret() {
   local file=${QUORATE_CREDENTIALS:?export it first}/$2 digest name

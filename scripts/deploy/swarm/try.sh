@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Follows docs/operations/swarm.md on five hosts with the functions of quorate.sh: it forms a cluster of three hosts, gives each a second
-# process, grows it to five, upgrades it, replaces one host and removes another, while a client keeps writing with a token over TLS. It passes
-# if every acknowledged write can be read at the end, and removes what it made.
+# process, backs it up and restores a key, grows it to five, upgrades it, replaces one host and removes another, while a client keeps
+# writing with a token over TLS. It passes if every acknowledged write can be read at the end, and removes what it made.
 #
 # By default the hosts are privileged docker:dind containers on the local engine; without an engine the script is skipped.
 #
@@ -71,7 +71,7 @@ clean_up() {
     else
       on "$n" swarm leave --force
       on "$n" ps -aq --filter ancestor=quorate:try | xargs -r docker -H "${engines[n - 1]}" rm -f
-      on "$n" volume rm -f quorate-data
+      on "$n" volume rm -f quorate-data quorate-backups
       on "$n" rmi quorate:next
     fi
   done >/dev/null 2>&1 || true
@@ -81,8 +81,8 @@ clean_up() {
 # The clean-up dissolves the swarm and deletes the data volumes, so hosts that already have either are refused.
 for ((n = 1; n <= ${#engines[@]}; n++)); do
   state=$(on "$n" info -f '{{.Swarm.LocalNodeState}}')
-  if [ "$state" != inactive ] || on "$n" volume inspect quorate-data >/dev/null 2>&1; then
-    echo "${engines[n - 1]} is in a swarm or has a volume quorate-data. TRY_HOSTS must name unused engines." >&2
+  if [ "$state" != inactive ] || on "$n" volume ls -q | grep -Eqx 'quorate-(data|backups)'; then
+    echo "${engines[n - 1]} is in a swarm or has a volume quorate-data or quorate-backups. TRY_HOSTS must name unused engines." >&2
     exit 2
   fi
 done
@@ -170,10 +170,27 @@ if [ -n "${TRY_PREVIOUS_IMAGE:-}" ]; then secure_an_open_stack; else form; fi
 [ "$(quorate cluster --json | grep -Eo '"linkEncrypted": ?true' | wc -l)" -eq 2 ] || fail 'encrypting the links'
 [[ $(QUORATE_TOKEN='' quorate cluster 2>&1) == *unauthenticated* ]] || fail 'refusing a client without a token'
 
+quorate bucket saved conflict=atomic >/dev/null
+quorate put saved hello 'good day' >/dev/null
+token create --name backup --scope 'read:*' | docker secret create backup-token - >/dev/null
+docker secret create quorate-ca - <"$QUORATE_CREDENTIALS/ca.pem" >/dev/null
+
 start_load https://quorate:7480 secure
 
 QUORATE_EXPECT='' QUORATE_PROCESSES=2 redeploy --resolve-image never >/dev/null || fail 'the redeployment'
 until_true 300 'three hosts run two processes each, without QUORATE_EXPECT' has_members 6
+
+# ── a scheduled backup and a restore ──────────────────────────────────────────────────────────────────────────────────
+has_backed_up_twice() { [ "$(docker service ps -f desired-state=shutdown --format '{{.CurrentState}}' quorate-backup | grep -c ^Complete)" -ge 2 ]; }
+schedule_backups --no-resolve-image --restart-delay 5s >/dev/null
+until_true 300 'the scheduled backup has run twice' has_backed_up_twice
+docker service rm quorate-backup >/dev/null
+newest=$(backups | grep -Eo '\w+\.backup$' | sed -n 1p)
+backups "$newest" >"$QUORATE_CREDENTIALS/copy.backup"
+quorate delete saved hello >/dev/null
+quorate restore - --bucket saved <"$QUORATE_CREDENTIALS/copy.backup" || fail 'the restore'
+[ "$(quorate get saved hello --value)" = 'good day' ] || fail 'restoring a deleted key'
+say 'a deleted key is restored'
 
 # ── five hosts, an upgrade, three hosts ───────────────────────────────────────────────────────────────────────────────
 for n in 4 5; do label "$n"; done
