@@ -380,8 +380,8 @@ export class BucketWriter {
       const toleranceMs = this.#connection.hasBatches && isBatchable(wanted) ? 0 : TTL_TOLERANCE_MS
       return held !== null && Math.abs(held - wanted.expiresAtMs) <= toleranceMs
     }
-    // A TTL counts from now, so the value is written again to renew it.
-    if (ttl !== undefined) return ttl === 'none' && held === null
+    // A TTL counts from now, so the value is written again to renew it, unless the policy replaces nothing.
+    if (ttl !== undefined) return this.#policy === 'keep' || (ttl === 'none' && held === null)
     if (wanted.expiresAtMs === null) return held === null
     return this.#policy !== 'replace' || (held === null && !this.#bucket.hasDefaultTtl)
   }

@@ -87,6 +87,15 @@ describe.each([
     expect(keptFiles()).toEqual([good])
   })
 
+  test('keeps the file if a third of many keys is missing', async () => {
+    await fill('orders', 'x', 1200)
+    await fill('orders', 'y', 600)
+    const good = await save(`${command} --bucket orders`)
+    await drop('orders', 'y')
+    await save(`${command} --bucket orders`)
+    expect(keptFiles()).toEqual([good])
+  })
+
   test('keeps a file for each large loss', async () => {
     const good: Buffer[] = []
     for (const prefix of ['x', 'y']) {
@@ -175,7 +184,7 @@ test('a backup keeps the file if one bucket has lost its keys, however the other
   for (const digit of [2, 3, 4]) await drop('größe', `%C3%A9${digit}`)
   expect(await cli(`backup ${file}`)).toMatchObject({
     status: 0,
-    stderr: saying('held keys of "größe", most of which'),
+    stderr: saying('held keys of "größe", many of which'),
   })
   expect(keptFiles()).toContainEqual(good)
 })

@@ -69,6 +69,7 @@ test('a second file replaces the items at its positions only with --overwrite', 
   await quorate('bucket b mode=lww')
   const line = 'import - --bucket b --key-position --format jsonl'
   for (const _ of ['first', 'again']) expect(await quorate(line, { id: 'j1' })).toMatchObject({ status: 0 })
+  expect(await quorate(`${line} --ttl 1d`, { id: 'j1' })).toMatchObject({ status: 0 })
   expect(await quorate(line, { id: 'f1' })).toMatchObject({ status: 1, stderr: saying('--overwrite') })
   expect((await quorate('get b 0')).stdout).toBe('{"id":"j1"}')
   expect(await quorate(`${line} --overwrite`, { id: 'f1' })).toMatchObject({ status: 0 })

@@ -363,6 +363,15 @@ describe('tables', () => {
     ['id,sku\n,s\n', {}, '--key-field sku,', { rule: ruleOfFields(['sku']) }, 's={"id":"","sku":"s"}'],
     ['People, 2024\n\nkey,n\na,1\n', {}, '--header-line 3', { headerLine: 3 }, 'a={"key":"a","n":"1"}'],
     ['"a "b" c",d\nkey,n\na,1\n', {}, '--header-line 2', { headerLine: 2 }, 'a={"key":"a","n":"1"}'],
+    ['Sorted by,key\nkey,n\na,1\n', {}, 'lines 1 and 2', { headerLine: 2 }, 'a={"key":"a","n":"1"}'],
+    ['#,n\n1,a\n2,b\n', {}, "the header's line", { ...NUMBERED, headerLine: 1 }, '0={"#":"1","n":"a"}'],
+    [
+      '# A graph, 2026\n# From,To\n1,2\n',
+      { columns: ['key', 'to'] },
+      '--header-line 2',
+      { headerLine: 2 },
+      '1={"key":"1","to":"2"}',
+    ],
     ['lock\nkey\ndoor\n', {}, '--header-line 2', { headerLine: 2 }, 'door={"key":"door"}'],
   ])('%j is ambiguous until an option is given', async (text, given, advice, options, first) => {
     expect(await read(text, given)).toMatchObject({ items: [], error: saying(advice) })

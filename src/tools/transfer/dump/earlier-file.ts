@@ -24,6 +24,8 @@ interface Reason {
 
 /** The most buckets that a message names; the rest are only counted. */
 const BUCKETS_NAMED_MAX = 5
+/** Half of a bucket's keys are always many. A quarter is too, if that is more keys than this. */
+const MANY_KEYS = 500
 /** A bucket that shrinks by no more keys may be a short queue that does so every other night. */
 const SHORT_QUEUE_KEYS_MAX = 20
 
@@ -56,7 +58,7 @@ async function reasonToKeep(earlier: EarlierContents, run: Run, position: Positi
   return (await lackedKeys(earlier, run, position)) ?? { why: 'has no snapshot either', reusedSuffix: 'no-snapshot' }
 }
 
-/** Looks for buckets, other than caches, of whose stored keys the new file lacks more than half. */
+/** Looks for buckets, other than caches, of whose stored keys the new file lacks many. */
 async function lackedKeys(earlier: EarlierContents, run: Run, position: Position): Promise<Reason | null> {
   const { command, names, base } = run.layout
   const caches = new Set(earlier.header?.buckets.filter(isCache).map(({ name }) => name))
@@ -74,12 +76,13 @@ async function lackedKeys(earlier: EarlierContents, run: Run, position: Position
   let isLasting = false
   for (const [name, { stored, fromBase, sample }] of held) {
     const { stored: left = 0, sample: shared = new Set() } = next.buckets.get(name) ?? {}
-    if ((2 * shared.size >= sample.size && 2 * left >= stored) || (allowsEmpty && left === 0)) continue
+    const share = 1 - Math.min(sample.size > 0 ? shared.size / sample.size : 1, stored > 0 ? left / stored : 1)
+    if (share <= (share * stored > MANY_KEYS ? 1 / 4 : 1 / 2) || (allowsEmpty && left === 0)) continue
     lacked.push(name)
     isLasting ||= stored + fromBase - left > Math.max(stored / 2, SHORT_QUEUE_KEYS_MAX)
   }
   if (lacked.length === 0) return null
-  const why = `held keys${earlier.header ? ` of ${listOf(lacked)}` : ''}, most of which the new ${command} lacks`
+  const why = `held keys${earlier.header ? ` of ${listOf(lacked)}` : ''}, many of which the new ${command} lacks`
   return isLasting ? { why } : { why, reusedSuffix: `keys-${crc32(lacked.toSorted().join('\n')).toString(16)}` }
 }
 

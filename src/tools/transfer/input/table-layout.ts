@@ -68,7 +68,11 @@ export async function layoutOf(sample: Buffer, line: number, options: TableOptio
   if (header !== null && options.columns === undefined && !isUtf8(header.bytes))
     throw needsOption(`line ${header.line}: ${NOT_DECODABLE}`)
   if (missingColumn(names, options) !== undefined) throw needsKey(names, header, reading, options)
-  if (header !== null && options.headerLine === undefined) {
+  if (header === null) refuseLeadingComments(rows)
+  else if (options.headerLine === undefined) {
+    const next = rows.find((row) => row.line > header.line)
+    if (next && missingColumn(namesIn(next), options) === undefined && namesIn(next).join() !== names.join())
+      throw needsHeader(`lines ${header.line} and ${next.line} both name the key's columns; choose with --header-line`)
     const above = sample.toString().split(LINE_BREAK, header.line - line)
     const cellsOf = (text: string, at: number): readonly string[] =>
       rows.find((row) => row.line === line + at)?.cells ?? text.split(delimiter)
@@ -128,6 +132,13 @@ function missingColumn(names: readonly string[], { keyColumns }: TableOptions): 
 
 function isComment({ cells }: Pick<Row, 'cells'>): boolean {
   return COMMENT.test(cells[0] ?? '')
+}
+
+/** Without a header, nothing shows where the rows begin. A row may begin with "#fff", but hardly with "# ". */
+function refuseLeadingComments(rows: readonly Row[]): void {
+  if (!/^(?:#|\/\/)\s/.test(rows[0]?.bytes.toString() ?? '')) return
+  const last = rows.find((_, at) => !isComment(rows[at + 1] ?? { cells: [] }))?.line
+  throw needsOption(`the table begins with comments; to skip them, add --header-line ${last}`)
 }
 
 /** A spreadsheet pads a title to the table's width, but fills only one cell, or a label such as "Date:" and its value. */
@@ -197,6 +208,12 @@ function needsKey(names: readonly string[], header: Row | null, { rows }: Readin
   const [likely] = ID_FIELDS.flatMap((pattern) => usable.filter((name) => pattern.test(name)))
   const advice = `name the key's columns with --key-field${likely === undefined ? '' : ` ${shellWord(likely)}`}`
   if (header === null || options.columns !== undefined) return needsOption(`--columns ${flaw}; ${advice}`)
-  const others = `or number the rows below that line with --key-position --header-line ${header.line}`
+  // A header such as "#,Name" looks like a comment, and `header` is then the first row.
+  const isInDoubt = rows.some(
+    (row) => row.line === header.line - 1 && isComment(row) && usedWidth(row) === names.length,
+  )
+  const others = isInDoubt
+    ? "or number the rows with --key-position, and give the header's line to --header-line"
+    : `or number the rows below that line with --key-position --header-line ${header.line}`
   return needsHeader(`no header names the key: line ${header.line} ${flaw}; ${advice}, ${others}`)
 }
