@@ -178,10 +178,10 @@ test('a backup keeps the file if one bucket has lost its keys, however the other
   await fill('größe', 'é', 1500)
   const good = await save('backup')
   await fill('orders', 'new', 3000)
-  await drop('größe', '%C3%A91')
+  await drop('größe', '%C3%A92')
   writeFileSync(`${file}.copy`, good)
   expect(await cli(`backup ${file}.copy -q`)).toMatchObject({ status: 0, stderr: '' })
-  for (const digit of [2, 3, 4]) await drop('größe', `%C3%A9${digit}`)
+  for (const digit of [1, 3, 4]) await drop('größe', `%C3%A9${digit}`)
   expect(await cli(`backup ${file}`)).toMatchObject({
     status: 0,
     stderr: saying('held keys of "größe", many of which'),
