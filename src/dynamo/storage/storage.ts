@@ -91,7 +91,7 @@ export interface StorageOptions extends Partial<ValueLimits> {
 
 export type Damage = Pick<
   Recovered,
-  'corrupted' | 'segmentAfterManifest' | 'damageId' | 'hasReadErrors' | 'isEndLost' | 'catalogStatusOf' | 'state'
+  'corrupted' | 'straySegment' | 'damageId' | 'hasReadErrors' | 'isEndLost' | 'catalogStatusOf' | 'state'
 >
 
 export type RecordChange = 'created' | 'replaced' | 'removed'
@@ -219,7 +219,7 @@ export class Storage {
     const disk = new MeteredDisk(options.disk)
     const recovered = await recover({ disk, clock, random, logger, newState })
     const { state, keys, isNew, wasClean, corrupted, hasReadErrors, repeatAt } = recovered
-    const isDamaged = corrupted.length > 0 || recovered.segmentAfterManifest !== null
+    const isDamaged = corrupted.length > 0 || recovered.straySegment !== null
     const decision = isDamaged ? options.onDamage?.(recovered) : undefined
     let tornBytes: number
     try {

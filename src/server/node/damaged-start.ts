@@ -26,7 +26,7 @@ const NAMED_FILES_MAX = 5
 /** Throws `storage-damaged` if the node must not start. It also marks the buckets whose settings may be lost. */
 export function decideOnDamage(damage: Damage, options: StartOptions): 'rebuild' | 'accept-loss' {
   const isAccepted = options.acceptLoss?.includes(damage.damageId) === true
-  if (damage.segmentAfterManifest !== null && !isAccepted) throw new QuorateError('storage-damaged', explainMix(damage))
+  if (damage.straySegment !== null && !isAccepted) throw new QuorateError('storage-damaged', explainMix(damage))
   const canRebuild = hasPeers(damage, options)
   if (damage.catalogStatusOf(BUCKET_TABLE) === 'outdated') markUnknownModes(damage.state, bucketsOf(damage), canRebuild)
   if (canRebuild) return 'rebuild'
@@ -65,11 +65,11 @@ function holdsOnlyCaches(damage: Damage): boolean {
   return caches.size > 0 && state.memtable.buckets().every((bucket) => caches.has(bucket))
 }
 
-function explainMix({ segmentAfterManifest, damageId }: Damage): string {
+function explainMix({ straySegment, damageId }: Damage): string {
   return (
-    `the data directory mixes the files of two moments: ${segmentAfterManifest} is later than the manifest, as when an archive is unpacked over a directory. No file was changed. ` +
+    `the data directory mixes the files of two moments: ${straySegment} does not go with the others, as when an archive is unpacked over a directory. No file was changed. ` +
     'To restore the archive, move the directory aside and unpack the archive into an empty one. ' +
-    `To go on with what is left of the later state instead, start once with --accept-loss ${damageId}`
+    `To go on with what can be recovered from this mix instead, start once with --accept-loss ${damageId}`
   )
 }
 

@@ -61,10 +61,11 @@ export interface Recovered {
   /** If not empty, synced data may be lost. The corrupt files stay in place until `Storage.quarantineDone`. */
   readonly corrupted: readonly Corruption[]
   /**
-   * A segment that has changes although the manifest is from before it, or null. No crash leaves one, because the
-   * manifest names a segment before its first new batch. An archive that was unpacked over the directory does.
+   * A segment that cannot go with the manifest, or null: it is of another storage, or has changes although the manifest
+   * is from before it. No crash leaves one, because the manifest names a segment before its first new batch. An archive
+   * that was unpacked over the directory does.
    */
-  readonly segmentAfterManifest: string | null
+  readonly straySegment: string | null
   /** An id for this damage in this directory. It stays the same until a start changes the files. */
   readonly damageId: string
   /** Whether some of the damage is a read error, which may be transient. */
@@ -199,7 +200,7 @@ class Recovery {
       wasClean,
       corrupted: this.#corrupted,
       toQuarantine,
-      segmentAfterManifest: await this.#findSegmentAfterManifest(files, keys, manifest),
+      straySegment: await this.#findStraySegment(inventory, keys),
       damageId: damageIdOf(inventory, this.#corrupted),
       hasReadErrors,
       isEndLost: this.#isEndLost,
@@ -232,14 +233,13 @@ class Recovery {
     return (await contentOfSegment(this.#disk, saltChecksum(keys), last.name, last.header)) === 'unused' ? last : null
   }
 
-  async #findSegmentAfterManifest(
-    files: readonly StoredFile[],
-    keys: StorageKeys,
-    manifest: FileHeader | null,
-  ): Promise<string | null> {
-    if (manifest === null) return null
-    for (const { kind, name, number, header } of files) {
-      const isLater = kind === 'segment' && header !== null && !isForeign(header, keys) && number > manifest.number
+  async #findStraySegment({ files, manifest, marked }: Inventory, keys: StorageKeys): Promise<string | null> {
+    const segments = files.filter(({ kind, header }) => kind === 'segment' && header !== null)
+    // A marker shows that an earlier start has accepted the file as damage.
+    const foreign = segments.find(({ name, header }) => isForeign(header, keys) && !marked.has(name))
+    if (foreign) return foreign.name
+    for (const { name, number, header } of segments) {
+      const isLater = manifest !== null && number > manifest.number && !isForeign(header, keys)
       if (isLater && (await contentOfSegment(this.#disk, saltChecksum(keys), name, header)) === 'used') return name
     }
     return null

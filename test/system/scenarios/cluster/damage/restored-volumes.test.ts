@@ -173,3 +173,20 @@ test.for([
   expect(await restore(scenario, archives)).toEqual([])
   expect(await scenario.shows(r0)).toEqual(['archived'])
 })
+
+test.for([1, 4])('an archive is refused over the files of %i starts on an empty directory', async (starts) => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r2 } = scenario
+  await scenario.kill(r2)
+  await scenario.restart(r2)
+  const archive = new Map([...r2.disk.syncedImage()].filter(([name]) => name !== 'log-00000001'))
+  await scenario.kill(r2)
+  r2.disk.wipe()
+  for (let start = 0; start < starts; start++) {
+    await scenario.restart(r2)
+    await scenario.kill(r2)
+  }
+  const unpacked = new Map([...r2.disk.syncedImage(), ...archive])
+  expect(await restore(scenario, new Map([[r2, unpacked]]))).toEqual([r2.name])
+  expect(r2.fatal).toContain('unpack the archive into an empty one')
+})
