@@ -151,7 +151,7 @@ test('a page that runs out of time ends early', async () => {
   expect(await pagesOf(s.cluster, s.r0, { timeoutMs })).toEqual([128, 2])
 })
 
-const beginWithHints = () => Scenario.begin({ nodes: 3, repairOptions: { handoff: true, antiEntropy: false } })
+const beginWithHints = (nodes = 3) => Scenario.begin({ nodes, repairOptions: { handoff: true, antiEntropy: false } })
 
 /** Returns `hintsPending` of each page. */
 async function hintsOfPages(s: Scenario, options: Partial<PrefixRequest>, afterPage = async () => {}) {
@@ -183,7 +183,7 @@ test('it waits for the hints of a member that has returned, and deletes their ke
 })
 
 test('the last page reports the hints that were delivered after the first', async () => {
-  const s = await beginWithHints()
+  const s = await beginWithHints(4)
   await s.cutOff(s.r2)
   for (const key of KEYS) await s.write(s.r1, 'v', {}, key)
   const deliver = async () => {
@@ -193,8 +193,19 @@ test('the last page reports the hints that were delivered after the first', asyn
   expect(await hintsOfPages(s, { limit: 100 }, deliver)).toEqual([false, true])
 })
 
+test('it does not report the hints for an absent member if the cluster has no fallbacks', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await s.kill(s.r2)
+  await s.write(s.r0, 'v', {}, KEYS[0])
+  await s.until(() => s.hints(s.r0) > 0)
+  expect(await hintsOfPages(s, {})).toEqual([false])
+  await s.restart(s.r2)
+  await s.untilNoHints()
+  expect(await s.shows(s.r2, { r: 'all' }, KEYS[0])).toBeNull()
+})
+
 test('it does not report the hints of its own deletes', async () => {
-  const s = await beginWithHints()
+  const s = await beginWithHints(4)
   for (const key of KEYS) await s.write(s.r0, 'v', { w: 'all' }, key)
   await s.cutOff(s.r2)
   expect(await hintsOfPages(s, { limit: 100 })).toEqual([false, false])
