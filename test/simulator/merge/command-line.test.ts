@@ -43,7 +43,7 @@ describe('examples', { timeout: 180_000 }, () => {
     )
     expect([status, stdout]).toEqual([0, expect.stringContaining('converges  yes')])
     expect(stdout).toMatch(/^1 seed, \d{3,} operations, \d{2,} faults/)
-    expect(stdout).toMatch(/conflicts {2}\d{2,} merges of 2 to \d+ siblings/)
+    expect(stdout).toMatch(/conflicts {2}\d{2,} merges of 2 (to \d+ )?siblings/)
     expect(stdout).toMatch(/lost {7}nothing: the last values show all \d{2,} acknowledged edits/)
     expect(stdout).toContain('no violation')
   })

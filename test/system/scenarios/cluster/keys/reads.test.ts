@@ -231,7 +231,8 @@ test.each(['siblings', 'lww'] as const)(
 )
 
 test('an atomic write that only one replica has voted for can take effect after a read has missed it', async () => {
-  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'atomic' } })
+  // With about half of the seeds the first read already finds the write, which is allowed too.
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'atomic' }, seed: '1' })
   const { r0, r1, r2, cluster } = scenario
   await scenario.put(r0, 'before')
   await cluster.time.runFor(1000)

@@ -206,6 +206,9 @@ describe.for(['siblings', 'lww'] as const)('in %s, after a step back', (conflict
     const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict }, timings })
     const { r0, r1, r2, cluster } = scenario
     await scenario.write(r0, 'code', { ttlMs: 60_000, w: 'all' })
+    // A pass before the expiry witnesses the third replica's report.
+    for (const { node } of [r0, r1])
+      await cluster.time.runToCompletion(node!.components!.repairScheduler.repairNow(new AbortController().signal))
     await cluster.time.runFor(64_000)
     expect(scenario.records(r2)).toBe(1)
     await scenario.kill(r2)
