@@ -19,6 +19,8 @@ export const NAMED_TESTS: Readonly<Record<string, string>> = {
   'waiting-removal-is-unguarded': `${SCENARIOS}/members/late-removals.test.ts`,
   'late-removal-skips-its-member': `${SCENARIOS}/members/late-removals.test.ts`,
   'purge-precedes-its-watermarks': `${SCENARIOS}/damage/restored-volumes.test.ts`,
+  'verdict-is-not-stored': `${SCENARIOS}/damage/old-copies.test.ts`,
+  'verdict-is-not-told': `${SCENARIOS}/damage/old-copies.test.ts`,
   'expiry-not-recorded': `${SCENARIOS}/time/clock-steps.test.ts`,
   'writes-follow-a-deletion': `${SCENARIOS}/buckets/bucket-deletion.test.ts`,
   'deleted-records-stay': `${SCENARIOS}/buckets/bucket-deletion.test.ts`,
