@@ -235,9 +235,9 @@ class Recovery {
 
   async #findStraySegment({ files, manifest, marked }: Inventory, keys: StorageKeys): Promise<string | null> {
     const segments = files.filter(({ kind, header }) => kind === 'segment' && header !== null)
-    // A marker shows that an earlier start has accepted the file as damage.
-    const foreign = segments.find(({ name, header }) => isForeign(header, keys) && !marked.has(name))
-    if (foreign) return foreign.name
+    // A start that could read no header has begun a new storage beside the files that it marked as damaged.
+    const foreign = segments.find(({ header }) => isForeign(header, keys))
+    if (foreign && marked.size === 0) return foreign.name
     for (const { name, number, header } of segments) {
       const isLater = manifest !== null && number > manifest.number && !isForeign(header, keys)
       if (isLater && (await contentOfSegment(this.#disk, saltChecksum(keys), name, header)) === 'used') return name
