@@ -1,11 +1,9 @@
 // The bucket table, which members store and exchange. It has one entry per bucket: the settings and their version.
 //
-// An entry is encoded as its rank and a JSON object. Older nodes drop the fields that they do not know, and members
-// compare tables by their bytes, so the fields have a fixed order and newer ones are written only where they are in
-// use.
+// An entry is encoded as its rank and a JSON object. Members compare tables by their bytes, so the fields have a fixed
+// order, and an optional one is written only where it is in use.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
-import { NO_FEATURE_LEVEL } from '../feature-levels.ts'
 import {
   type BucketSettings,
   DEFAULT_BUCKET,
@@ -14,8 +12,8 @@ import {
   type FreeSetting,
   SETTING_NAMES,
   SETTINGS,
-  settingsAtLevel,
   settingsFrom,
+  withDefaultStorageSettings,
 } from './bucket-settings.ts'
 import { sortedByName } from './identity.ts'
 import { type Guard, isCount } from './setting-types.ts'
@@ -31,9 +29,7 @@ export interface BucketEntry {
    * (cluster/buckets/bucket-reservation.ts). While it is odd, `settings` has the reserved mode.
    */
   readonly reservation?: number
-  /**
-   * When each setting was last changed, for merging setting by setting. Nodes below feature level 3 drop this field.
-   */
+  /** When each setting was last changed, for merging setting by setting. */
   readonly edits?: Edits
 }
 
@@ -53,9 +49,8 @@ export function withoutEdits(entry: BucketEntry): BucketEntry {
   return edits ? rest : entry
 }
 
-/** Resets the settings that a node of this feature level does not know. */
-export function withoutSettingsAbove(entry: BucketEntry, level: number): BucketEntry {
-  return { ...entry, settings: settingsAtLevel(entry.settings, level) }
+export function withoutStorageSettings(entry: BucketEntry): BucketEntry {
+  return { ...entry, settings: withDefaultStorageSettings(entry.settings) }
 }
 
 export function isReserved({ reservation = 0 }: BucketEntry): boolean {
@@ -68,10 +63,7 @@ const REVISIONS_PER_GENERATION = 2 ** 28
 /** A higher revision would be encoded as the next generation, and so as a deletion. */
 export const REVISION_MAX: number = REVISIONS_PER_GENERATION - 1
 
-/**
- * The entry's *rank*: its generation and revision as one number. Nodes of feature level 0 read it as a revision, so
- * they still merge and pass on a deletion correctly. Without deletions, the encoding is the same as theirs.
- */
+/** The entry's *rank*: its generation and revision as one number. */
 export function rankOf({ generation, revision }: BucketEntry): number {
   return generation * REVISIONS_PER_GENERATION + revision
 }
@@ -98,7 +90,6 @@ export function encodeEntry(entry: BucketEntry): Buffer {
   if (edits) writer.text(JSON.stringify({ ...externalSettings(settings), edits }, ENTRY_FIELDS))
   else if (reservation === undefined) writer.text(settingsJson(settings))
   else {
-    // Older nodes drop the last two fields, and so see a bucket with the default mode.
     const plain = externalSettings({ ...settings, conflict: DEFAULT_BUCKET.conflict })
     writer.text(JSON.stringify({ ...plain, reservation, reserved: settings.conflict }, ENTRY_FIELDS))
   }
@@ -160,7 +151,7 @@ function parseSettings(text: string): Parsed {
   }
   const settings = settingsFrom((name) => {
     const setting = SETTINGS[name]
-    if (setting.level > NO_FEATURE_LEVEL && !given.has(name)) return setting.default
+    if (setting.group !== 'basic' && !given.has(name)) return setting.default
     const field = name === 'conflict' && given.has('reservation') ? 'reserved' : name
     return read<unknown>(field, setting.accepts)
   })

@@ -5,10 +5,9 @@
 // The result is valid, because a free (changeable) setting can contradict only a fixed one, and the fixed settings are
 // equal in both entries.
 //
-// In every other case one entry wins as a whole, as it does on nodes below feature level 3: the one with the higher
-// generation, then the higher revision, then the later reservation, and then the greater encoding.
+// In every other case one entry wins as a whole: the one with the higher generation, then the higher revision, then the
+// later reservation, and then the greater encoding.
 
-import { LEVEL_OF } from '../feature-levels.ts'
 import {
   type BucketEntry,
   type BucketTable,
@@ -16,9 +15,9 @@ import {
   rankOf,
   settingsJson,
   withoutEdits,
-  withoutSettingsAbove,
+  withoutStorageSettings,
 } from './bucket-entries.ts'
-import { cacheSettingIn, fixedSettingChanged, FREE_SETTINGS, usesSettingAbove } from './bucket-settings.ts'
+import { cacheSettingIn, fixedSettingChanged, FREE_SETTINGS, usesStorageSetting } from './bucket-settings.ts'
 
 /** Merges two entries of one bucket. Returns `a` itself if `b` adds nothing to it. */
 export function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
@@ -26,8 +25,7 @@ export function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): Bucket
   const bySetting = mergeBySetting(a, b)
   if (bySetting) return encodeEntry(bySetting).equals(encodeEntry(a)) ? a : bySetting
   if (rankOf(a) !== rankOf(b)) return rankOf(a) > rankOf(b) ? a : b
-  // An older member returns an entry without its edits. The form without edits wins, so that the tables' digests become
-  // equal.
+  // A stored table may have the same revision without its edits. That form wins, so that the digests become equal.
   return breakTie(withoutEdits(a), withoutEdits(b))
 }
 
@@ -47,20 +45,19 @@ function mergeBySetting(a: BucketEntry, b: BucketEntry): BucketEntry | null {
   return { settings, edits, generation: a.generation, revision: Math.max(a.revision, b.revision) }
 }
 
-/** Chooses between two entries of one generation and revision. */
+/**
+ * Chooses between two entries of one generation and revision. A table that was stored by a release without the cache
+ * or storage settings has lost them, so the entry that has them wins.
+ */
 function breakTie(a: BucketEntry, b: BucketEntry): BucketEntry {
   if (a.reservation !== b.reservation) return (a.reservation ?? 0) > (b.reservation ?? 0) ? a : b
   if (settingsJson(a.settings) === settingsJson(b.settings)) return a
-  // A member that was rolled back to level 0 returns the same revision without its cache settings.
   const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
   if (hasCacheSettings !== (cacheSettingIn(b.settings) !== undefined)) return hasCacheSettings ? a : b
-  // Members that know nothing newer than the cache settings must pick the same winner, so compare what they know first.
-  const level = LEVEL_OF.bucketModes
-  const order = Buffer.compare(encodeEntry(withoutSettingsAbove(a, level)), encodeEntry(withoutSettingsAbove(b, level)))
+  const order = Buffer.compare(encodeEntry(withoutStorageSettings(a)), encodeEntry(withoutStorageSettings(b)))
   if (order !== 0) return order > 0 ? a : b
-  // A member that knows only the cache settings returns the same revision without the newer settings.
-  const hasNewerSettings = usesSettingAbove(a.settings, level)
-  if (hasNewerSettings !== usesSettingAbove(b.settings, level)) return hasNewerSettings ? a : b
+  const hasStorageSettings = usesStorageSetting(a.settings)
+  if (hasStorageSettings !== usesStorageSetting(b.settings)) return hasStorageSettings ? a : b
   return Buffer.compare(encodeEntry(a), encodeEntry(b)) >= 0 ? a : b
 }
 

@@ -23,8 +23,7 @@ export class EncodedBucketTable {
   set(bucket: string, entry: BucketEntry): void {
     const row = encodeRow(bucket, entry)
     this.#stored.set(bucket, row)
-    // Older nodes store a withdrawn reservation as a plain entry, so the digest is computed as they do. Otherwise every
-    // heartbeat would start a sync.
+    // The protocol's digest counts a withdrawn reservation as a plain entry.
     const { reservation, ...plain } = entry
     const isWithdrawn = Boolean(reservation) && !isReserved(entry)
     this.#hashed.set(bucket, hashedForm(isWithdrawn ? encodeRow(bucket, plain) : row))

@@ -4,7 +4,6 @@
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { MemberTable } from '../../core/membership/member-table.ts'
-import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { RunPosition } from '../../support/protocol/history-messages.ts'
 import { feedQuorumsOf } from './feed-quorums.ts'
 import type { ClockTable, ReplicaClocks } from './replica-clocks.ts'
@@ -20,7 +19,6 @@ export type Refusal = Expired | { readonly type: 'not-serving'; readonly detail:
 
 export interface ExpiryDeps {
   readonly replicas: Pick<Replicas, 'reachable'>
-  readonly featureLevels: FeatureSupport
   readonly replicaClocks: Pick<ReplicaClocks, 'current'>
   readonly memberTable: () => MemberTable | null
   /** Whether a loss may include keys of the bucket. `all` also counts the losses that were accepted. */
@@ -41,13 +39,11 @@ const LAYOUT_WEIGHT = 2 ** 24
 
 /** The current reports of the members that answer, apart from those that have `failed` already. */
 export async function askAllMembers(
-  { replicas, featureLevels, replicaClocks }: ExpiryDeps,
+  { replicas, replicaClocks }: ExpiryDeps,
   { view, stored, timeoutMs }: Query,
   failed: ReadonlySet<string> = new Set(),
 ): Promise<Map<string, ClockTable>> {
-  const asked = view.ring.members.filter(
-    (member) => !failed.has(member) && replicas.reachable(member) && featureLevels.supports(member, 'clocks'),
-  )
+  const asked = view.ring.members.filter((member) => !failed.has(member) && replicas.reachable(member))
   const tables = new Map<string, ClockTable>()
   await Promise.all(
     asked.map(async (member) => {

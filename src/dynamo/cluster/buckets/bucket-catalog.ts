@@ -4,7 +4,6 @@
 // Invariant: a bucket's generation never decreases, so a generation that is deleted here stays deleted.
 
 import { parseStoredName, storedNameOf } from '../../../core/bucket-generation.ts'
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { hash64 } from '../../../core/hash64.ts'
 import {
   type BucketEntry,
@@ -13,7 +12,7 @@ import {
   encodeBucketTable,
   isReserved,
   withoutEdits,
-  withoutSettingsAbove,
+  withoutStorageSettings,
 } from '../../../core/membership/bucket-entries.ts'
 import { BucketIndex } from '../../../core/membership/bucket-index.ts'
 import { mergeEntries } from '../../../core/membership/bucket-merge.ts'
@@ -280,11 +279,11 @@ export class BucketCatalog {
 }
 
 /**
- * The settings version that requests carry: a hash of the entry. It leaves out settings above the feature level
- * `bucketModes`, so that a member that was rolled back still serves the bucket.
+ * The settings version that requests carry: a hash of the entry. It leaves out the storage settings, on which the
+ * replicas of a request need not agree.
  */
 function versionOf(bucket: string, entry: BucketEntry): number {
   if (entry.revision === 0 && !isReserved(entry)) return 0
-  const compared = withoutSettingsAbove(withoutEdits(entry), LEVEL_OF.bucketModes)
+  const compared = withoutStorageSettings(withoutEdits(entry))
   return hash64(encodeBucketTable(new Map([[bucket, compared]])).toString('latin1')).hi
 }
