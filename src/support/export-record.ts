@@ -85,24 +85,9 @@ export function valuesOf(versions: readonly Version[]): Value[] {
   return values
 }
 
-/** Marks the line of the first record that is live data, in an export that began with a snapshot. */
-export function markedExportLineOf(line: string): string {
+/** Marks the line of the first record that is live data, in an export or backup that began with a snapshot. */
+export function markedLineOf(line: string): string {
   return `${JSON.stringify({ ...(JSON.parse(line) as object), snapshot: false })}\n`
-}
-
-/**
- * The same for a backup. Release 0.4.0 must restore it, and refuses a record with an unknown field anywhere but inside
- * its content type. So the mark is there.
- */
-export function markedBackupLineOf(line: string): string {
-  type Fields = { contentType: string | object; siblings?: Fields[] }
-  const record = JSON.parse(line) as Fields
-  const first = record.siblings?.[0] ?? record
-  const { contentType } = first
-  const asObject =
-    typeof contentType === 'string' ? { base64: Buffer.from(contentType).toString('base64') } : contentType
-  first.contentType = { ...asObject, snapshot: false }
-  return `${JSON.stringify(record)}\n`
 }
 
 /** Assigns the fields one by one, because spreading objects would take most of a line's time. */

@@ -1,4 +1,4 @@
-// Which keys a delete by prefix covers. Nodes use it, and so does the client where it does the work for older nodes.
+// Which keys a delete by prefix covers.
 
 import { keyStartsWith, prefixesOfNames } from './binary-keys.ts'
 

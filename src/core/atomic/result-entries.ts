@@ -6,8 +6,7 @@
 //   unabridged 0 …        | 0 0 0           | 254                  | tick 2 B | 0 …
 //
 // A *numbering* follows the result of a numbered write, and records the write's number and its client's floor. An
-// *unabridged* entry marks a window that has pushed out no result early. A node below feature level 5 treats both kinds
-// as results that no request asks for: it keeps them in their order, and ages them like the others.
+// *unabridged* entry marks a window that has pushed out no result early.
 
 import type { IdempotencyToken } from '../causality/version.ts'
 import type { WriteNumber } from '../write-number.ts'

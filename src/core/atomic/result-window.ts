@@ -159,7 +159,7 @@ export class OpenWindow {
     const parts: Buffer[] = []
     let from = 0
     for (const at of dropped) {
-      // An older node may have pushed out the result of the very first numbering.
+      // A stored window may begin with a numbering whose result was pushed out.
       parts.push(entries.subarray(from, Math.max(0, at - ENTRY_BYTES)))
       from = at + ENTRY_BYTES
     }

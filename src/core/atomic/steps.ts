@@ -95,7 +95,7 @@ export interface StepResult {
   readonly content: Content | null
   /**
    * For `increment`, the new value. For `append` and `strlen`, the value's length in bytes. With `wrong-type`, the
-   * position of the value's type in `COLLECTION_TYPES`; a member of feature level 2 has only hashes, and sends null.
+   * position of the value's type in `COLLECTION_TYPES`.
    */
   readonly sum: bigint | null
 }

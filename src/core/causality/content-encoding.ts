@@ -1,6 +1,6 @@
 // Keeps the content coding of a value, such as gzip, as a reserved entry of its metadata, so that it reaches replicas,
 // hints and the disk without a new format. Users' metadata names are in lower case, so none collides with the reserved
-// name. That name must be valid in an HTTP header, because a node of feature level 0 returns every entry as a header.
+// name.
 
 import type { Content } from './version.ts'
 

@@ -4,8 +4,7 @@
 // they treat the two alike, and a marker loses to a later touch just as its version would.
 //
 // Invariant: a marker is never live, even if the clocks step back. Its `expiresAtMs` is therefore 0, and its bytes
-// begin with the real expiry, which decides when it may be purged. A node of feature level 1 sees an ordinary expired
-// version.
+// begin with the real expiry, which decides when it may be purged.
 
 import { ByteReader, ByteWriter } from '../bytes.ts'
 import type { Content, Version } from './version.ts'

@@ -2,7 +2,7 @@
 // concurrent PUT or DELETE. So a touch is a copy of the version under a new dot that keeps the timestamp and names the
 // original write. It sorts directly above that write and its earlier touches, and below every write that beats them.
 //
-// On disk and on the wire a touch is the version's last metadata entry, so that nodes of feature level 0 still read it.
+// On disk and on the wire a touch is the version's last metadata entry.
 
 import { type Dot, formatDot, parseDot } from './dot.ts'
 import type { HybridTime } from './hybrid-clock.ts'

@@ -70,10 +70,8 @@ const NOTES_NUMBER = 16
 const NOTES_FORGOTTEN = 32
 
 /**
- * The share id that marks a *note*. Notes store what a node below feature level 5 does not know: write numbers and
- * `forgottenUpToMs`. They follow the attempts and have the same layout. An older node reads them as duplicates in a
- * share that does not exist, so they add nothing to its sum and take no place among the increments that it remembers.
- * Its next write leaves them out, or stores them without the flags that make them notes.
+ * The share id that marks a *note*. Notes store write numbers and `forgottenUpToMs`. They follow the attempts and have
+ * the same layout. One without the flags of a note, as releases before 0.6.0 may have stored it, is ignored.
  */
 const SHARE_OF_NOTES: Dot = { actor: 'ffffffffffffffff', counter: 1 }
 const NO_TOKEN = '0000000000000000'

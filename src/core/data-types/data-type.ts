@@ -72,8 +72,8 @@ export function contentOf(bytes: Uint8Array, removedAtMs: number): Content {
 }
 
 /**
- * The time of the latest removal in the state's history, or 0 if there is none. A node of feature level 1 does not
- * record the time, so any of its writes may be a removal.
+ * The time of the latest removal in the state's history, or 0 if there is none. Release 0.2.0 did not store the time,
+ * so any of its writes may be a removal.
  */
 export function removedAtMsOf({ content, timestamp }: Version): number {
   const [name, time] = content?.meta[0] ?? []

@@ -76,7 +76,7 @@ export function joinTallies(a: Tally, b: Tally): Tally {
   return { base, shares: shares.filter(({ id }) => id.actor > base.upTo), attempts, forgottenUpToMs }
 }
 
-/** Joins two copies of one attempt. A copy that an older node has stored has lost its number. */
+/** Joins two copies of one attempt. A stored copy may lack its number. */
 function joinAttempts(a: IncrementAttempt, b: IncrementAttempt): IncrementAttempt {
   return {
     ...a,

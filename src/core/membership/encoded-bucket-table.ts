@@ -46,7 +46,7 @@ export class EncodedBucketTable {
   }
 }
 
-/** All releases hash the table as text: each byte is a Latin-1 character, which is hashed as UTF-8. */
+/** The table is hashed as text: each byte is a Latin-1 character, which is hashed as UTF-8. */
 function hashedForm(bytes: Buffer): Buffer {
   return Buffer.from(bytes.toString('latin1'))
 }

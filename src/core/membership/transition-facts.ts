@@ -41,19 +41,12 @@ export interface Facts {
   readonly orderSwitches: number
 }
 
-/**
- * Cancellations are encoded among the proposals, under this transition number, so that a table without cancellations
- * keeps the format of feature level 3.
- */
+/** Cancellations are encoded among the proposals, under this transition number. */
 const CANCELLATION = 0
 
-/**
- * Write-offs are encoded among the acknowledgements, under this prefix, which no member's name can have. Older nodes
- * therefore keep them, merge them in the same order and pass them on, so a write-off never stands in the way of a
- * rollback.
- */
+/** Write-offs are encoded among the acknowledgements, under this prefix, which no member's name can have. */
 const WRITE_OFF = 'write-off '
-/** The stages of reopened transitions and the switches of the order are encoded in the same way, for the same reason. */
+/** The stages of reopened transitions and the switches of the order are encoded in the same way. */
 const REOPENED = 'reopened '
 const ORDER_SWITCHES = 'order switches'
 

@@ -220,10 +220,6 @@ export class Transitions {
     return this.changes.some((change) => change.name === name && replacementOf(change) !== null)
   }
 
-  get hasCancellations(): boolean {
-    return this.#facts.cancellations.size > 0
-  }
-
   cancellationsOf(name: string): number {
     return this.#facts.cancellations.get(name) ?? 0
   }
@@ -255,9 +251,7 @@ export class Transitions {
     return stateOf(this.#reopeningStage) !== 'none'
   }
 
-  /**
-   * Whether the current transition is being reopened, or has been. Only a node of feature level 7 can take part in it.
-   */
+  /** Whether the current transition is being reopened, or has been. */
   get isReopened(): boolean {
     return this.step !== 'committed' && this.#reopeningStage > 0
   }

@@ -1,5 +1,5 @@
 // The members of a node that runs several processes are named `db1`, `db1.p2`, `db1.p3` and so on. Their names thus
-// tell every node that they share a host, without a field in the member table that older releases could not read.
+// tell every node that they share a host.
 
 /** The name of a node's process with this number, counted from 1. */
 export function processName(node: string, number: number): string {

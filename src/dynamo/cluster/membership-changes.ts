@@ -41,8 +41,7 @@ export class MembershipChanges {
     this.#isFormed = table !== null
     detector.setMembers(table?.names ?? [])
     gossip.spreadTable()
-    // No request is refused for its order of primaries, so only gossip spreads a switch. It must outrun the clients:
-    // one of 0.9.0 loads the ring once for each version, from any member, and keeps what it gets.
+    // No request is refused for its order of primaries, so only gossip spreads a switch.
     if (before !== null && before.transitions.orderSwitches !== table?.transitions.orderSwitches) gossip.broadcast()
     if (before !== null) this.#dismissReplaced(before)
   }

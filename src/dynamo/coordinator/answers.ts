@@ -177,7 +177,7 @@ export function preconditionFails(
   if (versions.length === 0) return true
   const current = entityTag(versions)
   const aliases = aliasesOf(versions, held)
-  // A node of feature level 1 returns `current` as the ETag, which ignores removals, so accept both forms.
+  // A client may hold an ETag of release 0.2.0, which ignores removals, so accept both forms.
   const withRemovals = shownTag(versions, held)
   return !precondition.etags.some((etag) => etag === current || etag === withRemovals || aliases?.get(etag) === current)
 }

@@ -8,7 +8,6 @@
 // tell a member that it was found slow. If most of its peers say so, it declares itself slow to all of them.
 //
 // Heartbeats also say whether their sender is unwritable, which no round trip would show, and whether it has callers.
-// Older nodes ignore those bits.
 
 import { RoundTrips, unevenDistances } from './distances.ts'
 

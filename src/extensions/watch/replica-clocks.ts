@@ -51,7 +51,7 @@ export class ClockTable {
     return { series: this.series, sequence: this.#sequence }
   }
 
-  /** The runs, oldest first. Null if the member is below feature level 10. */
+  /** The runs, oldest first. Null if the member lacks `feedWatermarks`. */
   get runs(): readonly RunPosition[] | null {
     return this.#runs
   }

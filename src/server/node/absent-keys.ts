@@ -93,7 +93,7 @@ async function runUnlessLost(
 
 /**
  * Returns the keys on whose old values a write depends. Restores, imports and mirrors bring a lost key back with
- * `If-None-Match: *`, and up to release 0.6.0 also with the context `latest` (`trustsAbsence`). Both must be accepted,
+ * `If-None-Match: *`, or with the context `latest` (`trustsAbsence`). Both must be accepted,
  * so such a put needs no key. Outside atomic buckets, neither does such an increment or update.
  */
 function keysNeededBy({ isAtomic }: AbsentKeyDeps, { method, options }: AnyCall): readonly string[] {

@@ -146,7 +146,6 @@ export function checkTtl(ttlMs: number | null | undefined): Rejected | null {
 
 export function checkExpiry(expiresAtMs: number, nowMs: number): Rejected | null {
   if (Number.isInteger(expiresAtMs) && expiresAtMs > nowMs && expiresAtMs - nowMs <= TTL_SECONDS_MAX * 1000) return null
-  // Clients of releases 0.6.0 and 0.7.0 match the start of this sentence.
   const detail = `the expiry must be in the future, by at most 100 years (got ${expiresAtMs} ms since 1970; it is now ${Math.floor(nowMs)})`
   return { ...rejected('bad-option', detail), invalid: 'expiry' }
 }

@@ -19,7 +19,7 @@ export interface AtomicAddress {
 /** Asks an acceptor for the proposal that it holds and, unless it is a read, for a promise. */
 export interface PrepareRequest extends AtomicAddress {
   readonly type: 'prepare'
-  /** A `sweep` is not granted while the receiver itself is proposing for the key. `stamped-read` needs feature level 4. */
+  /** A `sweep` is not granted while the receiver itself is proposing for the key. */
   readonly purpose: 'read' | 'propose' | 'sweep' | 'stamped-read'
   readonly ballot: Ballot
   /** The ballot of the register that the sender already has. The reply leaves that register out. */
@@ -113,7 +113,7 @@ export const FLOOR = {
     highest: BALLOT,
     /** Whether `highest` includes the generation's floor. */
     isKnown: BOOLEAN,
-    /** Whether the replying node may have lost higher ballots with a disk. It tells only members of feature level 3. */
+    /** Whether the replying node may have lost higher ballots with a disk. */
     isRebuilding: OPTIONAL_FLAG,
   },
 }

@@ -25,7 +25,7 @@ export const PROBE = {
     storage: nullable(LABEL),
     /** Whether the replying node is still rebuilding the data of the storage that it replaced. */
     bootstrapping: BOOLEAN,
-    /** Whether the replying node is resyncing. It tells only members of feature level 3. */
+    /** Whether the replying node is resyncing. */
     resyncing: OPTIONAL_FLAG,
   },
 }

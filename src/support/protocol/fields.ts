@@ -15,7 +15,7 @@ export const KEY_BYTES_MAX = 1024
 /** The limit for digests, sync ids, addresses and storage identities. */
 export const LABEL_BYTES_MAX = 512
 export const DETAIL_BYTES_MAX = 2048
-/** A `traceparent`, a space and a `tracestate`. Nodes below feature level 2 accept 256 bytes. */
+/** A `traceparent`, a space and a `tracestate`. */
 export const TRACE_BYTES_MAX: number = 55 + 1 + 512
 const UINT32_MAX = 0xffffffff
 

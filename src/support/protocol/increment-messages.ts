@@ -91,9 +91,9 @@ export const INCREMENT = {
     condition: nullable(oneOf(['match', 'none'])),
     /** The ETags of a `match` precondition; null stands for `*`. */
     etags: nullable(listOf(CLIENT_TEXT)),
-    /** How long a process pause may have delayed the increment. Feature level 2. */
+    /** How long a process pause may have delayed the increment. */
     heldMs: optional(AMOUNT),
-    /** The sum may exceed 64 bits. Feature level 3. */
+    /** The sum may exceed 64 bits. */
     relaxesLimits: optional(BOOLEAN),
   },
   reply: {

@@ -30,7 +30,7 @@ export interface WriteRequest extends KeyName {
    * primary replica. Absent if there are none.
    */
   readonly mergedAway?: Uint8Array
-  /** The higher sibling limits apply. Feature level 3. */
+  /** The higher sibling limits apply. */
   readonly relaxesLimits?: boolean
 }
 
@@ -67,7 +67,7 @@ export interface ReadRequest extends KeyName {
   readonly fallback: boolean
   readonly membersDigest: string
   readonly settingsVersion: number
-  /** The receiver reports a damaged value as lost, instead of fetching it from other replicas. Feature level 2. */
+  /** The receiver reports a damaged value as lost, instead of fetching it from other replicas. */
   readonly ownCopyOnly?: boolean
 }
 

@@ -36,8 +36,8 @@ export interface Field<T> {
   /** If absent, the value is written unchanged, and `parse` checks it. */
   readonly pack?: (value: T) => unknown
   /**
-   * Only for trailing fields. An optional field is left out unless its value is truthy, so that older peers can read
-   * the usual case. If a later field is present, it is sent as null instead.
+   * Only for trailing fields. An optional field is left out unless its value is truthy. If a later field is
+   * present, it is sent as null instead.
    */
   readonly optional?: { readonly isPresent: (fields: Fields, at: number) => boolean; readonly otherwise?: T }
 }

@@ -31,5 +31,5 @@ export const LOSS_TABLE = {
   reply: {},
 }
 
-/** The same for a member of feature level 6, which takes every loss for damage. */
+/** The same if all losses are from damage. Only release 0.10.0 sends it. */
 export const LOSSES = { request: { isDamaged: BOOLEAN, losses: listOf(tuple(DAMAGE)) }, reply: {} }

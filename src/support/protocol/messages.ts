@@ -52,7 +52,7 @@ export interface HelloFrame {
   readonly encryptsLinks?: boolean
   /** Whether the sender serves HTTPS at `clientAddress`. Absent: false. */
   readonly clientTls?: boolean
-  /** The earlier runs of the sender's data directory (cluster/disks/disk-history.ts). Absent below feature level 4. */
+  /** The earlier runs of the sender's data directory (cluster/disks/disk-history.ts). */
   readonly endedRuns?: readonly RunPosition[]
 }
 
@@ -69,7 +69,7 @@ export interface RequestFrame {
   readonly budgetMs: number
   /** The sender's HLC time (core/causality/hybrid-clock.ts). */
   readonly time: number
-  /** A W3C `traceparent`, from feature level 2 with its `tracestate`; or null. */
+  /** A W3C `traceparent` with its `tracestate`; or null. */
   readonly trace: string | null
   readonly request: Request
 }
@@ -99,7 +99,7 @@ export interface HeartbeatFrame {
   readonly gossip?: Uint8Array
   /**
    * Bits that say which end of the link is slow, and whether the sender is unwritable or has callers
-   * (link/slow-members.ts). Absent if none is set. Needs feature level 3.
+   * (link/slow-members.ts). Absent if none is set.
    */
   readonly slowness?: number
 }

@@ -34,9 +34,7 @@ export const COMPARE = {
     equal: BOOLEAN,
     /** When entries were sent: the partitions that differ, packed with the receiver's digests. */
     differing: nullable(BINARY),
-    /**
-     * From feature level 1 on: the highest ballot that the receiver knows, if any. A bootstrapping sender promises it.
-     */
+    /** The highest ballot that the receiver knows, if any. A bootstrapping sender promises it. */
     ballot: optional(BALLOT),
   },
 }
@@ -73,21 +71,21 @@ export const SYNC = {
     next: nullable(BINARY),
     /**
      * On the first page only: the sender's durable partition clock and its Merkle root, both taken before any record
-     * was read. From feature level 7 on, a complete requester may get the permanent root (repair/root-choice.ts).
+     * was read. A complete requester may get the permanent root (repair/root-choice.ts).
      */
     clock: nullable(BINARY),
     root: nullable(LABEL),
     bootstrapping: BOOLEAN,
     /**
-     * On the last page only, and only from feature level 1 on: the sender's eviction marks that stand for writes that
+     * On the last page only: the sender's eviction marks that stand for writes that
      * the requester lacks (repair/evicted-writes.ts).
      */
     evicted: OPTIONAL_BINARY,
-    /** From feature level 2 on: the sender's purge floors after it read the records (replica/purge-floors.ts). */
+    /** The sender's purge floors after it read the records (replica/purge-floors.ts). */
     floors: OPTIONAL_BINARY,
-    /** From feature level 4 on, for a bootstrapping requester: further records (repair/packed-records.ts). */
+    /** For a bootstrapping requester: further records (repair/packed-records.ts). */
     packed: OPTIONAL_BINARY,
-    /** From feature level 4 on: how much of the sender's time its clients take. */
+    /** How much of the sender's time its clients take. */
     load: optional(tuple({ percent: INTEGER })),
   },
 }

@@ -31,7 +31,7 @@ import { LIST_POSITION } from './listing-messages.ts'
 const HOLD_REFUSALS = ['membership-change', 'rebuilding', 'too-many', 'too-frequent'] as const
 export type HoldRefusal = (typeof HOLD_REFUSALS)[number]
 
-/** Why no snapshot was taken. Append-only too. */
+/** Why no snapshot was taken. Append-only too. Only release 0.10.0 sends `upgrade-required`. */
 const OBSTACLES = [
   'membership-change',
   'rebuilding',
@@ -159,7 +159,7 @@ export const SNAPSHOT_SCAN = {
     /** The scan ends with this partition. */
     lastPartition: INTEGER,
     limit: INTEGER,
-    /** Of a partition that one of these holders has too, the reply has ballots but no registers. Feature level 7. */
+    /** Of a partition that one of these holders has too, the reply has ballots but no registers. */
     precededBy: optional(listOf(NAME)),
   },
   reply: MARKED_RECORDS,

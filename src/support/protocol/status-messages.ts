@@ -31,7 +31,7 @@ export const PROGRESS = {
     bytes: AMOUNT,
     /** Partitions that have moved elsewhere and are being removed from this node. */
     leaving: INTEGER,
-    /** From feature level 4 on, while partitions are open. */
+    /** Only while partitions are open. */
     pace: PACE,
   },
 }
@@ -94,7 +94,7 @@ const FINDING = tuple({
 export const STALLS = {
   request: {},
   reply: {
-    /** The findings as texts, if either side is below feature level 8. Otherwise it is empty. */
+    /** Always empty. */
     warnings: listOf(REASON),
     findings: optional(listOf(FINDING)),
   },

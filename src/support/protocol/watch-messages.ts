@@ -25,7 +25,7 @@ import {
 const SUBJECT = tuple({
   bucket: textOf(STORED_NAME_BYTES_MAX, 1),
   key: KEY_OR_EMPTY,
-  /** Whether `key` stands for all keys that begin with it. Needs feature level 5. */
+  /** Whether `key` stands for all keys that begin with it. */
   isPrefix: optional(BOOLEAN),
 })
 export type Subject = ValueOf<typeof SUBJECT>

@@ -91,7 +91,7 @@ export const ClusterJson = Type.Object({
     ownedPartitions: count(),
     version: orNull(text(), 'The member’s software version, or null if this node has had no contact with it.'),
     featureLevel: count(
-      'The feature level that the member last advertised; 0 if it advertises none or this node has had no contact with it.',
+      'The feature level that the member last advertised. If this node does not know it, the lowest that this release works with.',
     ),
   }),
   findings: rows(
@@ -364,11 +364,9 @@ export const OverviewJson = Type.Object({
   cluster: ClusterJson,
   reports: rows({
     name: text(),
-    vitals: orNull(vitalsJson, 'Null if the member did not answer, or is below feature level 1.'),
+    vitals: orNull(vitalsJson, 'Null if the member did not answer.'),
     progress: orNull(ProgressJson, 'As in /v1/transfers. Null if the member did not answer.'),
-    refused: Type.Optional(
-      listOf(refusedCommandJson, 'The 50 Redis commands that it refused last. Absent below feature level 3.'),
-    ),
+    refused: Type.Optional(listOf(refusedCommandJson, 'The 50 Redis commands that it refused last.')),
   }),
   events: rows(
     {
@@ -391,15 +389,13 @@ export const HotKeysJson = Type.Object({
     },
     'Hottest first, by reads plus writes. Only keys of buckets that the token may read.',
   ),
-  unreported: texts('Members whose requests are not counted, because they did not answer or run an older version.'),
+  unreported: texts('Members whose requests are not counted, because they did not answer.'),
 })
 
 export const BucketSizeJson = Type.Object({
   keys: orNull(integer(), 'The keys that have a value. Null if no member could report.'),
   bytes: orNull(integer(), 'One replica of the records, in memory or on disk, with their metadata and tombstones.'),
-  unreported: texts(
-    'Members that are left out: they did not answer, are still receiving data or run an older version.',
-  ),
+  unreported: texts('Members that are left out: they did not answer or are still receiving data.'),
 })
 
 export const WhoamiJson = Type.Object({
@@ -424,7 +420,7 @@ const MemberLinksJson = Type.Object({
 })
 export const LinksJson = Type.Object({
   members: listOf(MemberLinksJson),
-  unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
+  unreached: texts('The members that did not answer, because they are down or not in dev mode.'),
 })
 
 export const DevRepairJson = Type.Object({
@@ -432,7 +428,7 @@ export const DevRepairJson = Type.Object({
   antiEntropy: flag('False while anti-entropy is paused on the answering node.'),
   syncing: optional(flag('Whether a round of anti-entropy is in progress on the answering node.')),
   members: rows({ name: text(), handoff: flag(), antiEntropy: flag() }),
-  unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
+  unreached: texts('The members that did not answer, because they are down or not in dev mode.'),
 })
 
 export const ReplicaCopyJson = Type.Object({

@@ -68,7 +68,7 @@ test('a value that has not expired, or is hardly larger than a marker, stays', (
   expect(withExpiryMarkers(withBytes(16), 'lww', AFTER_MS).some(isExpiryMarker)).toBe(false)
 })
 
-test('a state from a node of feature level 1 counts as a removal at its timestamp', () => {
+test('a state that release 0.2.0 stored counts as a removal at its timestamp', () => {
   const content = { ...contentOf(SET.encode(SET.empty), 0), meta: [['S', '']] as const }
   expect(removedAtMsOf({ ...versionOf(A, SET.empty, null), timestamp: 7 * 1024, content })).toBe(7)
 })

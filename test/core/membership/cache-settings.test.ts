@@ -1,13 +1,11 @@
-// Settings of later feature levels must be invisible to older nodes wherever they are not in use.
+// The cache and storage settings are encoded only where they are in use, and win over a stored table that lacks them.
 
 import { expect, test } from 'vitest'
-import { MERGE_POLICIES } from '../../../src/core/causality/merge-policy.ts'
 import { type BucketTable, decodeBucketTable, encodeBucketTable } from '../../../src/core/membership/bucket-entries.ts'
 import { mergeBucketTables } from '../../../src/core/membership/bucket-merge.ts'
 import {
   type BucketSettings,
   DEFAULT_BUCKET,
-  newestFeatureIn,
   placeOfValues,
   PRESETS,
   SETTINGS,
@@ -20,25 +18,7 @@ test('every setting accepts its default', () => {
   for (const [name, setting] of Object.entries(SETTINGS)) expect(setting.accepts(setting.default), name).toBe(true)
 })
 
-test.each([
-  [{ n: 5, conflict: 'lww', eviction: false, ordered: false }, null],
-  [
-    { localCacheMs: 5, eviction: true },
-    { feature: 'eviction', level: 1 },
-  ],
-  [
-    { conflict: 'set', localCacheMs: 5 },
-    { feature: MERGE_POLICIES.set.feature, level: 1 },
-  ],
-  [
-    { conflict: 'set', localCacheMs: 5, ordered: true },
-    { feature: 'ordered', level: 2 },
-  ],
-] as const)('the change %j needs the feature %j', (changes, needed) => {
-  expect(newestFeatureIn(changes)).toEqual(needed)
-})
-
-test('a bucket without cache settings has the encoding of level 0', () => {
+test('a bucket without cache settings is encoded with the basic settings alone', () => {
   const json =
     '{"conflict":"siblings","durability":"durable","n":3,"r":"quorum","sloppy":true,"ttlJitter":0,"ttlSeconds":null,"w":"quorum"}'
   const expected = Buffer.concat([

@@ -30,7 +30,7 @@ function changes(names: number): (readonly [string, BucketEntry])[] {
   })
 }
 
-test('the bytes and the digest are those that older releases compute from the whole table', () => {
+test('the bytes and the digest are those of the whole table', () => {
   const table = new Map<string, BucketEntry>()
   const asOlderNodesStoreIt = new Map<string, BucketEntry>()
   const encoded = new EncodedBucketTable(table)

@@ -1,4 +1,4 @@
-// Members change a bucket's settings and exchange their tables in any order, some of them at feature level 2.
+// Members change a bucket's settings and exchange their tables in any order, some of them without the times of the edits.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -22,7 +22,7 @@ function change(entry: BucketEntry, changes: object, nowMs: number): BucketEntry
   return { ...entry, settings, revision: entry.revision + 1, edits: editsAfter(entry, changes, nowMs) }
 }
 
-test('the tables converge, and without an older member every setting has its latest value', () => {
+test('the tables converge, and if no member drops the edits every setting has its latest value', () => {
   const step = fc.tuple(fc.nat(2), fc.oneof(fc.nat(2), fc.constantFrom('ttlSeconds', 'localCacheMs', 'changesSeconds')))
   fc.assert(
     fc.property(fc.array(step, { maxLength: 30, size: 'max' }), fc.boolean(), (steps, hasOlder) => {

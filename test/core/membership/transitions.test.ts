@@ -207,7 +207,7 @@ test('however a cancellation races the join of the replacement, all members agre
           views.set(member, view.propose(member, join))
       }
       const last = committed([...views.values()].reduce((a, b) => a.merge(b)))
-      expect(last.names.has('c')).toBe(last.hasCancellations || !last.names.has('d'))
+      expect(last.names.has('c')).toBe(last.cancellationsOf('c') > 0 || !last.names.has('d'))
     }),
     { numRuns: 500 },
   )

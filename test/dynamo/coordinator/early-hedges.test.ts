@@ -39,7 +39,7 @@ test.for([
     self: 'self',
     deadlineAt: Infinity,
     effect: 'none',
-    hedgesAt: () => hedges,
+    hedges,
     startPass: () => ['a', 'b'],
     canAsk: () => true,
     ask: (member) => new Promise((resolve) => setImmediate(resolve, { type: member })),

@@ -18,7 +18,6 @@ export interface NodeOptions {
   readonly clusterId?: string | null
   readonly clusterName?: string
   readonly software?: string
-  readonly featureLevel?: number
   readonly storage?: string
   /** The member name, if it differs from the host name. */
   readonly calledAs?: string
@@ -90,7 +89,6 @@ export class World {
         clusterId: options.clusterId ?? null,
         clusterName: options.clusterName ?? 'test',
         table: new Uint8Array(0),
-        featureLevel: options.featureLevel ?? 0,
         ...(options.software !== undefined && { software: options.software }),
       }),
       admit: options.admit ?? (() => ({ accept: true })),

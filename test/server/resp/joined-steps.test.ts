@@ -6,9 +6,8 @@ import { COMMANDS } from '../../../src/server/resp/commands/table.ts'
 import { joinSteps } from '../../../src/server/resp/joined-steps.ts'
 import type { Words } from '../../../src/server/resp/parser.ts'
 
-function opsOf(lines: readonly string[], olderMembers: readonly string[] = []): string[] {
+function opsOf(lines: readonly string[]): string[] {
   const shared = {
-    node: { knownMembersWithout: () => olderMembers },
     limits: { valueBytesMax: 1 << 20 },
   } as unknown as Shared
   const operations = lines.flatMap((line) => {
@@ -34,9 +33,8 @@ it.for([
   expect(opsOf(['zincrby k 1 a', line])).toEqual(['program', op])
 })
 
-it('runs no read as a program without a change, while a member is too old, or with long arguments', () => {
+it('runs no read as a program without a change, or with long arguments', () => {
   expect(opsOf(['zrank k a', 'zcard k'])).toEqual(['get', 'get'])
-  expect(opsOf(['hset k a 1', 'hget k a'], ['old'])).toEqual(['program', 'get'])
   expect(opsOf(['hset k a 1', `hget k ${'a'.repeat(1000)}`])).toEqual(['program', 'get'])
 })
 

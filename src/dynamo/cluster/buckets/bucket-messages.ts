@@ -40,13 +40,12 @@ export const STATUS_QUERY = 9
 /** Grants a rollover, but does not count towards its cover. */
 export const GRANTED_WHILE_REBUILDING = 10
 /**
- * Asks for the table, unless the receiver has an open promise for any rollover. The reply is then `BEING_FINALIZED`. It
- * needs `LEVEL_OF.settledTables`.
+ * Asks for the table, unless the receiver has an open promise for any rollover. The reply is then `BEING_FINALIZED`.
  */
 export const SETTLED_TABLE_QUERY = 11
 /**
  * The entries that have changed since a table that both members have held. The reply has the receiver's own changes, or
- * is `CONFLICT` if it does not remember that table. It needs `LEVEL_OF.bucketTableChanges`.
+ * is `CONFLICT` if it does not remember that table.
  */
 export const CHANGES = 12
 
@@ -78,7 +77,7 @@ export function decodeChanges(message: Uint8Array): TableChanges {
   return changes
 }
 
-/** What a proposal carries if it ends a generation and begins the next. Feature level 3. */
+/** What a proposal carries if it ends a generation and begins the next. */
 export interface Rollover {
   /** The last entry of the generation that ends. */
   readonly base: BucketEntry

@@ -17,7 +17,7 @@ import {
 } from './bucket-messages.ts'
 
 const PROMISES = 'bucket-promises'
-/** The catalog key of rollover promises. It is separate, because nodes below feature level 3 cannot decode them. */
+/** The catalog key of rollover promises. */
 const ROLLOVERS = 'rollover-promises'
 
 export type RolloverListener = (bucket: string, ended: BucketEntry) => void

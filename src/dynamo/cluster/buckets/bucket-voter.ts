@@ -185,8 +185,8 @@ export class BucketVoter {
 }
 
 /**
- * Whether a `RELEASE` applies to the promise. Older nodes send their latest attempt number, so a later one counts. For
- * a rollover it must match, because a later attempt may also follow a rollover that was committed.
+ * Whether a `RELEASE` applies to the promise. The release of a later attempt counts too. For a rollover the
+ * attempt must match, because a later attempt may also follow a rollover that was committed.
  */
 function isReleasedBy(released: BucketAttempt, promise: OpenPromise): boolean {
   if (!supersedes(released, promise)) return false

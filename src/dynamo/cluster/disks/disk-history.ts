@@ -4,8 +4,8 @@
 // A run enters the history only once it serves and has a peer. Starts that are refused, a clone that never serves, and
 // restarts without any peer therefore neither count as a divergence nor push earlier runs out of the history.
 //
-// A release below feature level 4 keeps no history, so peers know only how long it made the log. The first entry says
-// how far such releases may have written. A rollback to one of them moves that point.
+// Releases before 0.5.0 kept no history, so a stored verdict may know only how long they made the log. The first entry
+// says how far they may have written.
 //
 // Invariants:
 // - A run reports no LSN before its entry in the history is durable.
@@ -71,7 +71,7 @@ export function endLastRun(storage: HistoryStorage, self: string): readonly RunP
   return runs
 }
 
-/** Puts the end of a rollback first, where all releases look for it, and keeps the point at which the history began. */
+/** Puts the end of a rollback first and keeps the point at which the history began. */
 function afterRollback(runs: readonly RunPosition[], lsn: Lsn): readonly RunPosition[] {
   const beginning = runs.findLastIndex(({ number }) => number === UNNUMBERED)
   if (beginning < 0) return runs

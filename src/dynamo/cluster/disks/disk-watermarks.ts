@@ -7,8 +7,6 @@
 //
 // Watermarks outlast a restart (`stored-watermarks.ts`). One that has refused a directory becomes a *verdict*, which is
 // told to all members, because a supervisor may restore the same copy again while the member that refused it is down.
-//
-// A node below feature level 4 has no history, and can be judged only by the length of its log.
 
 import { reportIfBug } from '../../../errors.ts'
 import { incarnationOf } from '../../link/handshake.ts'
@@ -29,8 +27,8 @@ export interface DiskClaim {
   readonly run: string
   /** The length of the log at its start; null if it reports none. */
   readonly recovered: number | null
-  /** The earlier runs on this directory. Undefined if the process keeps no history. */
-  readonly endedRuns: readonly RunPosition[] | undefined
+  /** The earlier runs on this directory. */
+  readonly endedRuns: readonly RunPosition[]
 }
 
 export interface DiskWatermarksDeps {
@@ -65,18 +63,10 @@ export class DiskWatermarks {
   /** Whether the directory is an old copy. If a watermark shows that, it becomes a verdict. */
   refuses(claim: DiskClaim): boolean {
     const watermark = this.#watermarks.get(claim.name)
-    const isBehind = watermark?.storage === claim.storage && isBehindWatermark(claim, watermark)
+    const isBehind = watermark?.storage === claim.storage && isBehindByHistory(claim, watermark)
     if (isBehind) this.adopt({ ...watermark, member: claim.name, isLengthTrusted: true, revision: 0 })
     const verdict = this.#verdicts.get(claim.name)
-    if (verdict?.storage !== claim.storage) return isBehind
-    const isRefused = isBehind || isBehindVerdict(claim, verdict)
-    if (isRefused && claim.endedRuns === undefined) this.#trustLength(verdict, false)
-    return isRefused
-  }
-
-  #trustLength(verdict: DiskVerdict, isLengthTrusted: boolean): void {
-    if (verdict.isLengthTrusted !== isLengthTrusted)
-      this.adopt({ ...verdict, isLengthTrusted, revision: verdict.revision + 1 })
+    return isBehind || (verdict?.storage === claim.storage && isBehindVerdict(claim, verdict))
   }
 
   /**
@@ -96,24 +86,24 @@ export class DiskWatermarks {
     onVerdict()
   }
 
-  /** Records an admitted peer. A process with a history counts only once it reports, because it may be a clone. */
-  noteAdmitted({ name, storage, run, recovered, endedRuns }: DiskClaim): void {
+  /** Records an admitted peer. Its present run counts only once it reports, because it may be a clone. */
+  noteAdmitted({ name, storage, run, endedRuns }: DiskClaim): void {
     const known = this.#watermarks.get(name)
     if (known?.storage === storage && known.run === run) return
-    const last = endedRuns?.at(-1)
-    if (endedRuns === undefined) this.#watermarks.set(name, { storage, number: UNNUMBERED, run, lsn: recovered ?? 0 })
-    else if (last && last.number !== UNNUMBERED) this.#watermarks.set(name, { ...last, storage })
+    const last = endedRuns.at(-1)
+    if (last && last.number !== UNNUMBERED) this.#watermarks.set(name, { ...last, storage })
   }
 
   /** Records a durable LSN that an admitted process has reported; 0 stands for no report. */
   note({ name, storage, run, endedRuns }: DiskClaim, lsn: number): void {
     if (lsn === 0) return
-    const number = endedRuns ? (endedRuns.at(-1)?.number ?? 0) + 1 : UNNUMBERED
+    const number = (endedRuns.at(-1)?.number ?? UNNUMBERED) + 1
     const known = this.#watermarks.get(name)
     const isLater = known?.run === run ? lsn > known.lsn : number > (known?.number ?? UNNUMBERED)
     if (known?.storage !== storage || isLater) this.#watermarks.set(name, { storage, number, run, lsn })
     const verdict = this.#verdicts.get(name)
-    if (verdict?.storage === storage) this.#trustLength(verdict, true)
+    if (verdict?.storage === storage && !verdict.isLengthTrusted)
+      this.adopt({ ...verdict, isLengthTrusted: true, revision: verdict.revision + 1 })
   }
 
   /** Call at regular intervals, once the members are known. */
@@ -142,36 +132,27 @@ export function forgetDiskVerdictOn(storage: DiskWatermarksDeps['storage'], memb
 }
 
 export function claimIn(hello: HelloFrame): DiskClaim {
-  const { name, storage, recovered = null, endedRuns } = hello
+  const { name, storage, recovered = null, endedRuns = [] } = hello
   return { name, storage, run: incarnationOf(hello), recovered, endedRuns }
 }
 
-function isBehindWatermark(claim: DiskClaim, watermark: RunPosition): boolean {
-  // Between two processes without a history, only the clocks tell an original that reconnects from a copy.
-  const isOriginal = claim.endedRuns === undefined && watermark.number === UNNUMBERED && claim.run < watermark.run
-  if (isOriginal) return false
-  return isBehindByHistory(claim, watermark) ?? isShorter(claim, watermark)
-}
-
 function isBehindVerdict(claim: DiskClaim, verdict: DiskVerdict): boolean {
-  const byHistory = isBehindByHistory(claim, verdict)
-  if (byHistory !== null) return byHistory
-  // A copy whose log has grown looks like the true directory, so both are refused.
+  if (claim.run === verdict.run || verdict.number !== UNNUMBERED) return isBehindByHistory(claim, verdict)
+  // The verdict is on a run without a history. A copy whose log has grown looks like the true directory, so both are
+  // refused.
   if (!verdict.isLengthTrusted) return true
-  const runs = claim.endedRuns ?? []
-  const [first] = runs
+  const [first] = claim.endedRuns
   if (first?.number !== UNNUMBERED) return isShorter(claim, verdict)
   // A directory cannot tell a rollback from an upgrade of a release with a history, so `first` may include what a copy
   // has written since. Run ids sort by wall-clock time, which may be wrong, so their order is used only to refuse a
   // directory, never to admit one.
-  const previous = runs.findLast(({ run }) => run < verdict.run) ?? first
+  const previous = claim.endedRuns.findLast(({ run }) => run < verdict.run) ?? first
   return Math.min(first.lsn, previous.lsn) < verdict.lsn
 }
 
-/** Whether the directory's history lacks the position `seen`. Null if either comes from a process without a history. */
-function isBehindByHistory({ run, endedRuns }: DiskClaim, seen: RunPosition): boolean | null {
+/** Whether the directory's history lacks the position `seen`. */
+function isBehindByHistory({ run, endedRuns }: DiskClaim, seen: RunPosition): boolean {
   if (run === seen.run) return false
-  if (endedRuns === undefined || seen.number === UNNUMBERED) return null
   const isForgotten = seen.number < (endedRuns[0]?.number ?? 0)
   return !isForgotten && !endedRuns.some((ended) => ended.run === seen.run && ended.lsn >= seen.lsn)
 }

@@ -34,8 +34,7 @@ export type DamageKind = 'final' | 'unreadable' | 'accepted'
 
 /**
  * Catalog key prefixes, each followed by a loss's id. The value is
- * `<member> <found at> <open or settled> <partitions> <settled partitions>`, and a word for each newer bucket. A node
- * of feature level 6 reads only the first five words, and only of damage.
+ * `<member> <found at> <open or settled> <partitions> <settled partitions>`, and a word for each newer bucket.
  */
 const PREFIX_OF: Readonly<Record<LossCause, string>> = {
   damage: 'loss/',

@@ -18,10 +18,10 @@ export interface Forwardable<Reply> {
   /** `none`: the request stores nothing. `idempotent`: a second primary can tell whether the first applied it. */
   readonly effect: 'none' | 'idempotent' | 'not-idempotent'
   /**
-   * Returns the hedge budget if the request may fail over to the next primary when `member` stops responding. Only a
-   * repeatable request may do so.
+   * The hedge budget, if the request may fail over to the next primary when one stops responding. Only a repeatable
+   * request may do so.
    */
-  hedgesAt?(member: string): EarlyHedges | undefined
+  readonly hedges?: EarlyHedges | undefined
   /** Starts a pass, and returns the primaries in the order in which to ask them. */
   startPass(): readonly string[]
   /** Tries to answer without a primary, at the start of each pass. A reply that is not null is final. */
@@ -161,7 +161,7 @@ function unlessSilent<Reply>(
   primaries: readonly string[],
   answer: Promise<Reply | RequestFailure> | Reply | RequestFailure,
 ): Promise<Reply | RequestFailure | null> | Reply | RequestFailure {
-  const hedges = request.hedgesAt?.(member)
+  const { hedges } = request
   if (hedges === undefined) return answer
   invariant(request.effect !== 'not-idempotent', 'only a repeatable request leaves a silent primary')
   hedges.countRequest()

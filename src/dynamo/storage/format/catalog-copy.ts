@@ -1,8 +1,5 @@
 // The second copy of the catalog entries without which no record can be understood, such as the bucket table. It follows
 // the manifest's header. README.md has the layout.
-//
-// In a file of its own, the copy would fall behind while an older release runs. That release ignores what follows the
-// header, and drops it when it writes the manifest at its start.
 
 import { crc32 } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../core/bytes.ts'

@@ -124,7 +124,7 @@ export class WriteAheadLog {
 
   /**
    * Switches to the format with references to value files. Call it for an entry that has one. That entry is then
-   * written only after the manifest has the new format, which older releases refuse.
+   * written only after the manifest has the new format.
    */
   raiseFormat(): void {
     if (this.#keys.format !== FORMAT_VERSION) this.#keys = { ...this.#keys, format: FORMAT_VERSION }

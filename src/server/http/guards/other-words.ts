@@ -23,10 +23,7 @@ import { BOOLEAN } from '../option-values.ts'
 import { HEADER_NAMES, type Option, OPTIONS } from '../options.ts'
 import { isIncidental } from './narrowing.ts'
 
-/**
- * The response header that names the ignored parameters. It lacks the `Quorate-` prefix, because nodes up to 0.8.0
- * would refuse it from a client that sends a response's headers back.
- */
+/** The response header that names the ignored parameters. */
 export const IGNORED_PARAMETERS = 'ignored-parameters'
 const IGNORED_NAMES_MAX = 8
 const IGNORED_NAME_BYTES_MAX = 128

@@ -70,7 +70,7 @@ const SNAPSHOT_READS = [
 
 const SNAPSHOTS = [
   'A snapshot needs a majority of complete primary replicas of every key. Those members withhold their replies for its buckets for about two round trips, and for at most 250 ms if something fails.',
-  'If none can be taken, the response is 503 `no-snapshot`, with the `members` that prevent it. Its `obstacle` is `members-unreachable`, `too-slow`, `rebuilding`, `membership-change`, `bucket-change`, `too-many`, `too-frequent` or `upgrade-required`.',
+  'If none can be taken, the response is 503 `no-snapshot`, with the `members` that prevent it. Its `obstacle` is `members-unreachable`, `too-slow`, `rebuilding`, `membership-change`, `bucket-change`, `too-many` or `too-frequent`.',
   'Requests are queued, and a member holds at most 512 snapshots.',
   'Each member that holds a snapshot keeps the earlier state of every key that changes, which takes the size of its value and about 500 bytes more. `--snapshot-bytes-max` limits that memory for all snapshots together.',
 ]

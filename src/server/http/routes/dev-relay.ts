@@ -85,8 +85,7 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
             'quorate-context': context,
             'quorate-r': r?.toString(),
             'quorate-w': w?.toString(),
-            // Members of feature level 0 accept only this spelling.
-            'quorate-sloppy': sloppy === undefined ? undefined : `?${Number(sloppy)}`,
+            'quorate-sloppy': sloppy?.toString(),
           },
           body: method === 'PUT' ? (value ?? '') : undefined,
           withinMs: WITHIN_MS,

@@ -2,7 +2,6 @@
 // failures than it was configured for.
 //
 // This finding and those of `doubtful-zones.ts` follow from what every member knows, so no member sends them to another.
-// A member of release 0.9.0 would copy their unknown codes into `warnings`.
 
 import { type Finding, finding, type MayName } from '../../../core/findings.ts'
 import type { BucketTable } from '../../../core/membership/bucket-entries.ts'

@@ -91,7 +91,7 @@ function describeHeld({ type, name }: Change, removals: readonly Change[], isUp:
   if (removed === undefined) return []
   const what = type === 'join' ? `The join of ${name}` : `The new weight or zone of ${name}`
   const [why, advice] = isUp(removed)
-    ? ['which is up', 'Upgrade all members, and the replacement becomes a handover.']
+    ? ['which is up', 'The replacement is about to become a handover.']
     : [
         'which could lose writes',
         `Start that member, or run "quorate cluster cancel ${removed}". If it is gone for good, force its removal: run "quorate cluster remove ${removed} --force", which loses the writes that no other member has. ` +

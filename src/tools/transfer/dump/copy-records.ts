@@ -1,5 +1,6 @@
 // Copies the records of the buckets to the output, with a checkpoint at the end of each page.
 
+import { markedLineOf } from '../../../support/export-record.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { SALVAGED } from '../backup-format.ts'
 import { isCache, lookUpBucket, seesStrictWrites } from '../buckets.ts'
@@ -41,7 +42,7 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
     await write(bucketLine)
     bucketLine = ''
     if (event.type === 'records') {
-      await sink.add(marked(event.lines, layout, position), event.lost)
+      await sink.add(marked(event.lines, position), event.lost)
       position.keys += event.keys
       position.values += event.values
       for (const [key, reason] of event.lost) {
@@ -84,12 +85,12 @@ async function readerOf(run: Run, position: Position, bucket: string): Promise<A
 }
 
 /** Marks the first record after a snapshot was abandoned. */
-function marked(lines: Buffer, layout: Layout, position: Position): Buffer {
+function marked(lines: Buffer, position: Position): Buffer {
   const { snapshot } = position
   if (snapshot.type !== 'abandoned' || snapshot.isMarked || lines.length === 0) return lines
   position.snapshot = { type: 'abandoned', isMarked: true }
   const end = lines.indexOf('\n') + 1
-  return Buffer.concat([Buffer.from(layout.markedLine(lines.toString('utf8', 0, end))), lines.subarray(end)])
+  return Buffer.concat([Buffer.from(markedLineOf(lines.toString('utf8', 0, end))), lines.subarray(end)])
 }
 
 async function endPage({ output, keeper }: Run, position: Position, cursor: string | null): Promise<void> {

@@ -1,7 +1,6 @@
 // What sets a backup apart from an export. Both write the records of some buckets as lines. A backup adds a header, a
 // line before each bucket and a checksum, and is always compressed.
 
-import { markedBackupLineOf, markedExportLineOf } from '../../../support/export-record.ts'
 import { type BaseReference, bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
 import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
@@ -32,8 +31,6 @@ export interface Layout {
   head(connection: Connection, buckets: readonly BucketEntry[], position: Position): Promise<Buffer | null>
   /** What precedes the records of a bucket. */
   bucketLine(name: string): string
-  /** Marks the line of the first record that is live data, after a snapshot was abandoned. */
-  markedLine(line: string): string
   /** Opens the sink for the records of the bucket at `position`, from its cursor on. */
   openSink(write: WriteLines, position: Position, connection: Connection): Promise<RecordSink>
   encode(lines: string | Buffer): Promise<Buffer>
@@ -54,7 +51,6 @@ export function exportLayout(bucket: string, prefix: string, isCompressed: boole
     },
     head: () => Promise.resolve(null),
     bucketLine: () => '',
-    markedLine: markedExportLineOf,
     openSink: (write) => Promise.resolve(allRecords(write)),
     encode: isCompressed
       ? compress
@@ -91,7 +87,6 @@ export function backupLayout(names: readonly string[], isSalvage: boolean, base?
       return compress(headerLine(header))
     },
     bucketLine,
-    markedLine: markedBackupLineOf,
     openSink: (write) => Promise.resolve(allRecords(write)),
     encode: compress,
     end: endBackup,

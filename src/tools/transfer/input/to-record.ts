@@ -168,7 +168,7 @@ function whole({ bytes }: Item, contentType: string): Value {
   return { bytes, contentType, contentEncoding: null, meta: [], expiresAtMs: undefined }
 }
 
-/** Whether a record has the mark of `markedExportLineOf` or `markedBackupLineOf`. */
+/** Whether a record has the mark of `markedLineOf`. Backups up to release 0.10.0 have it in the content type. */
 export function isMarked(record: unknown): boolean {
   if (!isRecord(record)) return false
   const { snapshot, siblings, contentType } = record

@@ -91,36 +91,27 @@ test('changes on both sides of a partition all survive, and the later change of 
 
 const isMissing = ({ configured }: { configured: boolean }) => !configured
 
-test.each([4, 3])(
-  'at feature level %i, a node that is cut off creates no bucket in the default mode',
-  async (level) => {
-    const scenario = await Scenario.begin({ nodes: 3 })
-    const { r0, r1, r2, cluster } = scenario
-    await scenario.write(r0, 'kept')
-    await scenario.kill(r1)
-    configure(r1, { featureLevel: level })
-    await scenario.restart(r1)
-    await scenario.cutOff(r2)
-    for (const precondition of [isMissing, undefined]) {
-      const outcome = nodeOf(r2).putBucket('kitchen', { w: 'one', r: 'all' }, precondition)
-      expect(await cluster.time.runToCompletion(outcome)).toMatchObject({ type: 'no-cover' })
-    }
-    expect(nodeOf(r2).getBucket('kitchen').configured).toBe(false)
-    const created = nodeOf(r0).putBucket('kitchen', { ttlJitter: 0.5 }, isMissing)
-    expect((await cluster.time.runToCompletion(created)).type).toBe('ok')
-    await scenario.reunite()
-    await scenario.until(() => nodeOf(r2).getBucket('kitchen').configured)
-    expect(await scenario.shows(r2, { r: 'all' })).toEqual(['kept'])
-  },
-)
+test('a node that is cut off creates no bucket in the default mode', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r2, cluster } = scenario
+  await scenario.write(r0, 'kept')
+  await scenario.cutOff(r2)
+  for (const precondition of [isMissing, undefined]) {
+    const outcome = nodeOf(r2).putBucket('kitchen', { w: 'one', r: 'all' }, precondition)
+    expect(await cluster.time.runToCompletion(outcome)).toMatchObject({ type: 'no-cover' })
+  }
+  expect(nodeOf(r2).getBucket('kitchen').configured).toBe(false)
+  const created = nodeOf(r0).putBucket('kitchen', { ttlJitter: 0.5 }, isMissing)
+  expect((await cluster.time.runToCompletion(created)).type).toBe('ok')
+  await scenario.reunite()
+  await scenario.until(() => nodeOf(r2).getBucket('kitchen').configured)
+  expect(await scenario.shows(r2, { r: 'all' })).toEqual(['kept'])
+})
 
-test.each([4, 3])('at feature level %i, one of two simultaneous creations in different modes fails', async (level) => {
+test('one of two simultaneous creations in different modes fails', async () => {
   for (let apartMs = 0; apartMs < 3; apartMs += 0.25) {
     const scenario = await Scenario.begin({ nodes: 3 })
-    const { r0, r1, r2, cluster } = scenario
-    await scenario.kill(r1)
-    configure(r1, { featureLevel: level })
-    await scenario.restart(r1)
+    const { r0, r2, cluster } = scenario
     const first = nodeOf(r2).putBucket('kitchen', { ttlJitter: 0.5 }, isMissing)
     await cluster.time.runFor(apartMs)
     const second = nodeOf(r0).putBucket('kitchen', { conflict: 'lww' }, isMissing)

@@ -91,10 +91,6 @@ async function restartUnrepaired(s: Scenario): Promise<void> {
 const RETURNS: Record<string, (s: Scenario) => Promise<void>> = {
   dead: async () => {},
   stale: restartUnrepaired,
-  older: (s) => {
-    configure(s.r1, { featureLevel: 6 })
-    return restartUnrepaired(s)
-  },
   rebuilding: (s) => {
     s.r1.disk.wipe()
     return s.restart(s.r1)

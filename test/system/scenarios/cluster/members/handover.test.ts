@@ -50,14 +50,9 @@ async function loseDisk(scenario: Scenario, host: Host): Promise<void> {
   scenario.cluster.destroy(host)
 }
 
-test.each([
-  { last: 'r0', level: 6 },
-  { last: 'r0', level: 5 },
-  { last: 'r2', level: 6 },
-  { last: 'r2', level: 5 },
-] as const)(
-  'a leave waits for a new replica of level $level that loses its disk before $last acknowledges',
-  async ({ last, level }) => {
+test.each(['r0', 'r2'] as const)(
+  'a leave waits for a new replica that loses its disk before %s acknowledges',
+  async (last) => {
     const { scenario, expectKeys } = await begin()
     const { r0, r1, r2, cluster } = scenario
     const resume = await leaveUntilCutover(scenario, scenario[last])
@@ -68,7 +63,6 @@ test.each([
     expect(r0.fatal).toBe(null)
     expect(stallsAt(scenario[last])).toContain(`is waiting for ${r1.name}`)
 
-    configure(r1, { featureLevel: level })
     cluster.start(r1)
     await scenario.until(() => r0.fatal !== null)
     await expectKeys(r2)

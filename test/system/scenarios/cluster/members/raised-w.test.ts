@@ -81,12 +81,11 @@ test('the lower w of a deleted bucket does not count', async () => {
   expect(lowerAt(scenario.r0)).toEqual([])
 })
 
-test.each([5, 6])('a deletion counts a lower w that only other members of level %i know', async (featureLevel) => {
+test('a deletion counts a lower w that only other members know', async () => {
   const scenario = await withRaisedW()
   const { r0, r1, r2, f, cluster } = scenario
   for (const host of [r0, r1]) {
     await scenario.kill(host)
-    configure(host, { featureLevel })
     await scenario.restartAlone(host)
   }
   await cluster.time.runFor(2000)

@@ -6,7 +6,6 @@ import { assert, expect, test } from 'vitest'
 import type { BucketSettings } from '../../../../../src/core/membership/bucket-settings.ts'
 import { SeededRandom } from '../../../../../src/simulator/machines/seeded-random.ts'
 import { type Host, SimulatedCluster } from '../../../../../src/simulator/simulated-cluster.ts'
-import { levelRequiredFor } from '../../../../../src/support/protocol/feature-support.ts'
 import type { CompactionStatus } from '../../../../../src/support/schemas/compaction.ts'
 import { update, valueOf } from '../data-types/data-type-helpers.ts'
 import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
@@ -238,14 +237,6 @@ const OBSTACLES: Readonly<Record<string, [RegExp, (s: Scenario) => unknown]>> = 
   'has a full disk': [
     /free some space/,
     ({ r2: { disk } }) => (disk.faults = { ...disk.faults, capacityBytes: disk.usedBytes }),
-  ],
-  'runs an older release': [
-    /upgrade it/,
-    async (s) => {
-      await s.kill(s.r2)
-      configure(s.r2, { featureLevel: levelRequiredFor('compaction') - 1 })
-      await s.restart(s.r2)
-    },
   ],
   'has a quarantined file': [
     /keeps quarantine-/,

@@ -182,17 +182,11 @@ describe('an expiry marker', () => {
     await scenario.until(() => bytesOn(r1) === 0 && isMarked(f), 10_000)
   })
 
-  test.each([
-    ['by a node that reaches no majority to confirm its clock', 2, 2],
-    ['while a member has feature level 1', 1, 1],
-  ])('is not left %s', async (_name, down, featureLevel) => {
+  test('is not left by a node that reaches no majority to confirm its clock', async () => {
     const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
     const { r0, r1, r2, cluster } = scenario
-    await scenario.kill(r1)
-    configure(r1, { featureLevel })
-    await scenario.restart(r1)
     await scenario.write(r0, VALUE, { ttlMs: 5000, w: 'all' })
-    await scenario.kill(r0, ...[r1, r2].slice(0, down))
+    await scenario.kill(r0, r1, r2)
     await scenario.restart(r0)
     await cluster.time.runFor(15_000)
     expect(bytesOn(r0)).toBeGreaterThan(VALUE.length)

@@ -84,12 +84,9 @@ test('the changes to a bucket are recorded, and the oldest events give way', asy
   expect([events.length, events[0]]).toEqual([EVENTS_MAX, 'bucket: The bucket "carts" changed ttlSeconds from 1 to 2.'])
 })
 
-test('an alert of another member is raised once and cleared once, and an older member is not asked', async () => {
+test('an alert of another member is raised once and cleared once', async () => {
   const s = await begin()
   await s.write(s.r1, 'tea'.repeat(3000))
-  await s.kill(s.last)
-  configure(s.last, { featureLevel: 0 })
-  await s.restart(s.last)
   await s.fill(s.r1)
   await pass(s, 30_000)
   await s.kill(s.r1)
@@ -101,7 +98,6 @@ test('an alert of another member is raised once and cleared once, and an older m
     `alert: ${text}`,
     `cleared: ${text}`,
   ])
-  expect(s.last.node?.components?.links.counters.received.get('request.vitals')?.frames ?? 0).toBe(0)
 })
 
 test('each run of errors is recorded once, and its end is not taken for a recovery', async () => {

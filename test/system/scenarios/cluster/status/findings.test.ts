@@ -77,18 +77,9 @@ test('a member that others reach is not to be removed', async () => {
   expect(await findingsAt(s, s.r0)).toMatchObject([{ code: 'link-down', members: [s.r0.name, s.r1.name] }])
 })
 
-test.for<[string, 'asker' | 'stalled' | null, string, boolean]>([
-  ['between current members', null, 'no-space', true],
-  ['from an older member', 'stalled', 'older-member-warning', false],
-  ['to an older member', 'asker', 'older-member-warning', false],
-])('a stall reaches no reader with a name that it may not see, %s', async ([, older, code, isNamed]) => {
+test('a stall reaches no reader with a name that it may not see', async () => {
   const s = await Scenario.begin({ nodes: 3 })
   const hosts = { asker: s.r0, stalled: s.r1 }
-  if (older !== null) {
-    await s.kill(hosts[older])
-    configure(hosts[older], { featureLevel: 7 })
-    await s.restart(hosts[older])
-  }
   Object.defineProperty(hosts.stalled.node!.components!.setAside, 'stalled', { value: [BUCKET] })
   for (const host of Object.values(hosts)) {
     const hidden = await statusAt(s, host, NO_BUCKET)
@@ -96,5 +87,5 @@ test.for<[string, 'asker' | 'stalled' | null, string, boolean]>([
     expect(JSON.stringify(hidden)).not.toContain(BUCKET)
   }
   const [found] = await findingsAt(s, hosts.asker)
-  expect([found?.code, found?.members, found?.message.includes(BUCKET)]).toEqual([code, [s.r1.name], isNamed])
+  expect([found?.code, found?.members, found?.message.includes(BUCKET)]).toEqual(['no-space', [s.r1.name], true])
 })

@@ -1,7 +1,6 @@
 // Snapshots of atomic buckets: what they contain, what a hold delays, and how they end.
 
 import { describe, expect, test } from 'vitest'
-import { FEATURE_LEVEL } from '../../../../../src/core/feature-levels.ts'
 import { HOLD_MS_MAX } from '../../../../../src/extensions/snapshots/limits.ts'
 import type { HoldReply } from '../../../../../src/support/protocol/snapshot-messages.ts'
 import { beginAtomic, beginIncrement, BUCKET } from '../atomic/atomic-helpers.ts'
@@ -259,20 +258,9 @@ describe('taking one', () => {
     await scenario.until(() => total(scenario, 'open') === 0, 100)
   })
 
-  test('is refused while a member runs an older release, or the members change', async () => {
+  test('is refused while the members change', async () => {
     const scenario = await beginAtomic()
-    const { r0, r1, r2, cluster } = scenario
-    await scenario.kill(r1)
-    configure(r1, { featureLevel: 3 })
-    await scenario.restart(r1)
-    expect(await tryTake(scenario, r0)).toEqual({
-      type: 'no-snapshot',
-      obstacle: 'upgrade-required',
-      members: [r1.name],
-    })
-    await scenario.kill(r1)
-    configure(r1, { featureLevel: FEATURE_LEVEL })
-    await scenario.restart(r1)
+    const { r0, r2, cluster } = scenario
     await scenario.kill(r2)
     cluster.start(cluster.add())
     await scenario.until(() => r0.node!.components!.clusterView().ring.pending !== null)

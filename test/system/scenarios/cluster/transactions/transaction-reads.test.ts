@@ -37,12 +37,10 @@ test('transactions that only read missing keys leave no records while a member i
   expect(await valuesOf(scenario, r1, 'a0', 'b0')).toEqual(['1', '1'])
 })
 
-test.each([4, 3])('a transaction that only reads locks only if it needs a member below level 4 (%i)', async (level) => {
+test('a transaction that only reads takes no lock while a member is down', async () => {
   const scenario = await beginAtomic({ nodes: 3 })
-  const { cluster, r0, r1, r2 } = scenario
-  await scenario.kill(r0, r2)
-  configure(r0, { featureLevel: level })
-  await scenario.restart(r0)
+  const { cluster, r1, r2 } = scenario
+  await scenario.kill(r2)
   await scenario.put(r1, 'x', {}, 'a')
   await cluster.time.runFor(100)
   const before = entriesOf(scenario)
@@ -50,7 +48,7 @@ test.each([4, 3])('a transaction that only reads locks only if it needs a member
     receipt: { guarantee: 'linearizable' },
     results: [{ type: 'found' }, { type: 'not-found' }],
   })
-  expect(entriesOf(scenario).join() === before.join()).toBe(level === 4)
+  expect(entriesOf(scenario)).toEqual(before)
 })
 
 /** Holds back each read of the host's node until the test lets it go. */
