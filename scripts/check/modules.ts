@@ -28,6 +28,7 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
     'semaphore',
     'sliced-writes',
     'shell-word',
+    'escape-text',
   ],
   core: null,
   errors: null,
@@ -46,7 +47,7 @@ export interface AllowedImports {
 }
 
 /** Importable from everywhere. */
-export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned', 'shell-word']
+export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned', 'shell-word', 'escape-text']
 
 /** The one file that may compute the name of an import, because the user names the module. */
 export const LOADS_USER_CODE = 'src/tools/cli/merge-simulation.ts'
@@ -98,6 +99,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   semaphore: { values: [], types: ['ports'], packages: [], nodeModules: false },
   'sliced-writes': { values: [], packages: [] },
   'shell-word': { values: [], packages: [], nodeModules: false },
+  'escape-text': { values: [], packages: [], nodeModules: false },
   main: { values: ['cli'], packages: [], nodeModules: false },
   core: { values: [], packages: ['xxhash-wasm'], nodeModules: false },
   capacity: { values: ['core'], packages: [], nodeModules: false },
@@ -157,7 +159,12 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     values: ['message-pack', 'duration', 'prefix-scope', 'narrowed-context', 'silence'],
     packages: ['msgpackr', 'xxhash-wasm'],
   },
-  console: { values: [], types: ['schemas', 'client'], packages: ['preact', 'uplot'], nodeModules: false },
+  console: {
+    values: [],
+    types: ['schemas', 'client'],
+    packages: ['preact', 'uplot', 'structured-headers'],
+    nodeModules: false,
+  },
   simulator: {
     values: ['client', 'service', 'node', 'coordinator', 'replica', 'storage', 'link', 'telemetry', ...LOWER],
     types: ['atomic', 'key-commands'],
@@ -176,7 +183,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
       'prefix-scope',
       'binary-keys',
     ],
-    packages: ['csv-parse'],
+    packages: ['csv-parse', '@exodus/bytes'],
   },
   cli: {
     values: [
