@@ -5,7 +5,6 @@
 import type { ClientHttp2Session } from 'node:http2'
 import { repeat } from '../../harness/load/loop.ts'
 import { callEtcd, DEFAULT_ELECTION_MS, type EtcdCluster, startEtcdCluster } from '../parts/etcd.ts'
-import { bytesIn, field } from '../parts/protobuf.ts'
 import type { Session } from '../parts/session.ts'
 import { KEYS, measure, type Plan, type Recorder, type Store, VALUE, warmUp, withFurtherAttempts } from './load.ts'
 
@@ -46,16 +45,13 @@ async function storeAt(cluster: EtcdCluster, members: readonly number[]): Promis
   const connections = members.map((member) => cluster.connectTo(member))
   let turn = 0
   const nextConnection = (): ClientHttp2Session => connections[turn++ % connections.length] as ClientHttp2Session
-  const call = (method: string, ...texts: string[]): Promise<Buffer> => {
-    const fields = texts.map((text, at) => field(at + 1, Buffer.from(text)))
-    return withFurtherAttempts(() => callEtcd(nextConnection(), method, fields), RETRIES)
+  const call = <Method extends 'Put' | 'Range'>(method: Method, key: string, value = '') => {
+    const request = { key: Buffer.from(key), value: Buffer.from(value) }
+    return withFurtherAttempts(() => callEtcd(nextConnection(), method, request), RETRIES)
   }
   await Promise.all(members.map(() => call('Range', 'absent')))
   return {
     set: (key, value) => call('Put', key, value),
-    async get(key) {
-      const [pair] = bytesIn(await call('Range', key), 2)
-      return pair && bytesIn(pair, 5)[0]?.toString()
-    },
+    get: async (key) => (await call('Range', key)).kvs[0]?.value.toString(),
   }
 }

@@ -6,6 +6,7 @@ import { type ClientHttp2Session, connect } from 'node:http2'
 import { join } from 'node:path'
 import { freePorts } from '../../harness/ports.ts'
 import { until } from '../../harness/waiting.ts'
+import { MESSAGES, type Responses } from './etcd-messages.ts'
 import { spawnServer } from './servers.ts'
 import type { Session } from './session.ts'
 
@@ -84,10 +85,18 @@ async function leaderOf(urls: readonly string[]): Promise<number> {
   return position
 }
 
-/** Returns the response's message. */
-export function callEtcd(connection: ClientHttp2Session, method: string, fields: readonly Buffer[]): Promise<Buffer> {
+export async function callEtcd<Method extends keyof Responses>(
+  connection: ClientHttp2Session,
+  method: Method,
+  request: object,
+): Promise<Responses[Method]> {
+  const response = await exchange(connection, method, MESSAGES.lookupType(`${method}Request`).encode(request).finish())
+  return MESSAGES.lookupType(`${method}Response`).decode(response) as unknown as Responses[Method]
+}
+
+function exchange(connection: ClientHttp2Session, method: string, request: Uint8Array): Promise<Buffer> {
   // A gRPC message follows a compression flag and its length.
-  const message = Buffer.concat([Buffer.alloc(5), ...fields])
+  const message = Buffer.concat([Buffer.alloc(5), request])
   message.writeUInt32BE(message.length - 5, 1)
   const headers = { ':method': 'POST', ':path': `/etcdserverpb.KV/${method}`, 'content-type': 'application/grpc' }
   return new Promise((resolve, reject) => {

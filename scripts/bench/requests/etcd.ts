@@ -5,7 +5,6 @@ import type { Task } from '../../harness/load/dialects.ts'
 import type { Caller } from '../../harness/load/driver.ts'
 import { keyOf, valueOf } from '../../harness/load/key-space.ts'
 import { callEtcd, startEtcdCluster } from '../parts/etcd.ts'
-import { field } from '../parts/protobuf.ts'
 import type { Session } from '../parts/session.ts'
 import type { Scenario } from './rows.ts'
 import { loadedStore, type Store } from './store.ts'
@@ -22,12 +21,11 @@ export async function startEtcd(session: Session, scenario: Scenario, size: numb
 
 function callerOf(connection: ClientHttp2Session): Caller {
   const failureOf = async ({ kind, index, version }: Task): Promise<string | null> => {
-    const key = field(1, Buffer.from(keyOf(index)))
+    const key = Buffer.from(keyOf(index))
     const value = valueOf(index, version)
-    const response = await (kind === 'put'
-      ? callEtcd(connection, 'Put', [key, field(2, value)])
-      : callEtcd(connection, 'Range', [key]))
-    return kind === 'put' || response.includes(value) ? null : 'the value is wrong'
+    if (kind === 'put') return callEtcd(connection, 'Put', { key, value }).then(() => null)
+    const { kvs } = await callEtcd(connection, 'Range', { key })
+    return kvs[0]?.value.equals(value) ? null : 'the value is wrong'
   }
   return { depth: 1, call: (tasks) => Promise.all(tasks.map(failureOf)) }
 }
