@@ -9,7 +9,8 @@ import {
 } from '../../clients/client/transport/http.ts'
 import { withoutLowerQuorum } from '../../clients/client/session/advice.ts'
 import { shellWord } from '../../support/shell-word.ts'
-import type { NodeResponse } from '../../clients/client/api/types.ts'
+import type { NodeResponse, Receipt } from '../../clients/client/api/types.ts'
+import { parseReceipt } from '../../clients/client/requests/single-request.ts'
 import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from '../../clients/client/errors/wrong-port.ts'
 import { CommandError, EXIT } from './exit-status.ts'
 import { textAt, jsonObject, objectsAt, parseJson, type JsonObject } from './json-object.ts'
@@ -107,22 +108,9 @@ function describe(answer: Answer, problem: JsonObject, code: string, takesQuorum
   return lines.map(escapeText).join('\n')
 }
 
-/** Parses the Quorate-Receipt header, skipping anything malformed. Returns null if the header is absent. */
-export function receiptOf(answer: Answer): Record<string, string | number | boolean> | null {
-  const text = answer.headers.get('quorate-receipt')
-  if (text === undefined) return null
-  const receipt: Record<string, string | number | boolean> = {}
-  for (const [, key, value] of text.matchAll(/([a-z*][a-z0-9_.*-]*)(?:=("(?:[^"\\]|\\.)*"|[^,;\s]+))?/g)) {
-    if (key !== undefined) receipt[key] = bareItem(value)
-  }
-  return receipt
-}
-
-function bareItem(text: string | undefined): string | number | boolean {
-  if (text === undefined) return true
-  if (text.startsWith('"')) return text.slice(1, -1).replace(/\\(.)/g, '$1')
-  if (text === '?1' || text === '?0') return text === '?1'
-  return /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
+/** Null if the response has no receipt. */
+export function receiptOf(answer: Answer): Receipt | null {
+  return parseReceipt(answer.headers.get('quorate-receipt'))
 }
 
 /** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */

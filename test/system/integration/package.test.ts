@@ -185,7 +185,7 @@ describe('the libraries of the installed package', { timeout: TIMEOUT_MS }, () =
     const bill = JSON.parse(readFileSync(dist('sbom.cdx.json'), 'utf8')) as Component
     const notices = readFileSync(dist('licences.txt'), 'utf8')
     const original = (...path: string[]): string => readFileSync(join(ROOT, 'node_modules', ...path), 'utf8')
-    expect(namesIn(bill)).toEqual(['msgpackr', 'preact', 'swagger-ui-dist', 'uplot'])
+    expect(namesIn(bill)).toEqual(['msgpackr', 'preact', 'structured-headers', 'swagger-ui-dist', 'uplot'])
     for (const { name, purl } of bill.components) {
       const { version } = JSON.parse(original(name, 'package.json')) as Component
       expect(purl).toBe(`pkg:npm/${name}@${version}`)

@@ -10,7 +10,7 @@ let node: FakeNode
 afterEach(() => node?.close())
 
 function healthy({ method }: Seen, count: number): Reply {
-  const headers = { 'quorate-context': `c${count}`, 'quorate-receipt': 'n=3, guarantee=strict' }
+  const headers = { 'quorate-context': `c${count}`, 'quorate-receipt': 'n=3, guarantee="strict", ring=1' }
   return { status: method === 'GET' ? 200 : 204, headers }
 }
 

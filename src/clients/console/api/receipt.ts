@@ -1,6 +1,6 @@
-// Parses the Quorate-Receipt and Quorate-Explain headers. Their strings are member names, versions and fixed words, none
-// of which contains a quote, comma or semicolon.
+// Parses the Quorate-Receipt and Quorate-Explain headers, which are structured fields (RFC 9651).
 
+import { type InnerList, type Item, parseDictionary, parseList } from 'structured-headers'
 import type { Receipt as FullReceipt } from '../../client/api/types.ts'
 import { noteDot } from './dots.ts'
 
@@ -39,41 +39,35 @@ export function exchangeOf(method: string, status: number, headers: Pick<Headers
     status,
     receipt: receipt === null ? null : parseReceipt(receipt),
     clock: headers.get('quorate-clock'),
-    replicas: headers.get('quorate-explain')?.split(',').map(parseAnswer) ?? [],
+    replicas: parseList(headers.get('quorate-explain') ?? '').map(answerOf),
   }
 }
 
 function parseReceipt(text: string): Receipt {
-  const fields = fieldsOf(text.split(','))
-  const count = (name: string): number => Number(fields.get(name) ?? 0)
+  const fields = parseDictionary(text)
+  const count = (name: string): number => Number(fields.get(name)?.[0] ?? 0)
   return {
     n: count('n'),
     required: count('required'),
     replied: count('replied'),
     hinted: count('hinted'),
     durable: count('durable'),
-    guarantee: fields.get('guarantee') ?? '',
-    node: fields.get('node') ?? '',
+    guarantee: textOf(fields.get('guarantee')?.[0]),
+    node: textOf(fields.get('node')?.[0]),
     isCached: fields.has('cached'),
   }
 }
 
-function parseAnswer(text: string): ReplicaAnswer {
-  const [node = '', ...parameters] = text.split(';')
-  const fields = fieldsOf(parameters)
+function answerOf([node, fields]: Item | InnerList): ReplicaAnswer {
   return {
-    node: bare(node),
+    node: textOf(node),
     isFallback: fields.get('role') === 'fallback',
-    answer: fields.get('answer') ?? '',
-    versions: fields.get('versions')?.split(' ').filter(Boolean) ?? [],
+    answer: textOf(fields.get('answer')),
+    versions: textOf(fields.get('versions')).split(' ').filter(Boolean),
     ms: fields.has('ms') ? Number(fields.get('ms')) : null,
   }
 }
 
-function fieldsOf(pairs: readonly string[]): Map<string, string> {
-  return new Map(pairs.map((pair) => pair.split('=').map(bare)).map(([name = '', value = '']) => [name, value]))
-}
-
-function bare(text: string): string {
-  return text.trim().replaceAll('"', '')
+function textOf(value: unknown): string {
+  return typeof value === 'string' ? value : ''
 }

@@ -28,7 +28,7 @@ export class Recorder {
 
   recordSuccess(ms: number, answer: Answer): void {
     this.#microseconds.record(Math.max(1, Math.round(ms * 1000)))
-    if (['strict', 'linearizable'].includes(String(receiptOf(answer)?.['guarantee']))) this.#strict++
+    if (['strict', 'linearizable'].includes(receiptOf(answer)?.guarantee ?? '')) this.#strict++
   }
 
   /** The latency percentiles of successful operations in milliseconds, or null if there were none. */

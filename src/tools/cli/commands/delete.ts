@@ -37,7 +37,7 @@ export function register(command: Command, io: CommandIo): void {
       if (hasNewerValue)
         warn(io, 'the key keeps a newer value than --context has seen; leave out --context to delete it')
       if (json) await printJson(io, answerFacts(answer))
-      else if (!flags.quiet && !hasNewerValue && receiptOf(answer)?.['superseded'] === 0)
+      else if (!flags.quiet && !hasNewerValue && receiptOf(answer)?.superseded === 0)
         printStatus(
           io,
           flags.context === undefined ? 'nothing was there' : 'no value that --context has seen was there',
@@ -91,7 +91,7 @@ async function deleteSeveral(bucket: string, keys: readonly string[], flags: Key
           printAnswer(io, answer, flags)
         }
         expectSuccess(answer, json)
-        if (receiptOf(answer)?.['superseded'] !== 0) deleted++
+        if (receiptOf(answer)?.superseded !== 0) deleted++
         results.push({ key, ...answerFacts(answer) })
         progress.update(results.length / keys.length, `deleted ${counted(deleted, 'key')}`)
       }
