@@ -4,6 +4,7 @@
 // Invariant: nothing that the peer sent is trusted before its proof has been verified.
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
+import { escapeText } from '../../support/escape-text.ts'
 import { encodeFrame } from '../../support/protocol/codec.ts'
 import { PROTOCOL_VERSION } from '../../support/protocol/messages.ts'
 import type { Frame, GoodbyeFrame, HelloFrame, ProofFrame } from '../../support/protocol/messages.ts'
@@ -209,7 +210,7 @@ export function clusterNamesDiffer(...sides: readonly Pick<HelloFrame, 'name' | 
 
 /** Text from an unauthenticated peer, made safe for logs and terminals. */
 export function printable(text: string, lengthMax: number): string {
-  return text.slice(0, lengthMax).replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, '?')
+  return escapeText(text).slice(0, lengthMax)
 }
 
 function refuse(reason: GoodbyeFrame['reason'], detail: string): HandshakeStep {

@@ -1,25 +1,22 @@
 // Puts users' text into error messages: escaped, shortened, and without anything that may be a secret.
 
+import { escapeText, unicodeEscape } from '../escape-text.ts'
+
 const QUOTED_LENGTH_MAX = 80
 const PATH_LENGTH_MAX = 1024
 export const MASK = '********'
 
-/** Replaces control characters, line separators and invisible formatting characters with `\u…` escapes. */
-function escapeText(text: string): string {
-  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
-    character
-      .split('')
-      .map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
-      .join(''),
-  )
+/** Also escapes invisible characters, such as a byte order mark, because they make a wrong setting look right. */
+function visible(text: string): string {
+  return escapeText(text).replace(/\p{Cf}/gu, unicodeEscape)
 }
 
 export function quote(text: string): string {
-  return escapeText(JSON.stringify(shorten(maskCredentials(text), QUOTED_LENGTH_MAX)))
+  return visible(JSON.stringify(shorten(maskCredentials(text), QUOTED_LENGTH_MAX)))
 }
 
 export function showPath(path: string): string {
-  return escapeText(shorten(maskCredentials(path), PATH_LENGTH_MAX))
+  return visible(shorten(maskCredentials(path), PATH_LENGTH_MAX))
 }
 
 /** Objects and lists are named, never printed: a misplaced bracket can put the secret inside one. */

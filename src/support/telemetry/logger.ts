@@ -2,6 +2,7 @@
 // Invariant: a log line is one line of JSON and contains no secret, context token or stored value.
 
 import { type DestinationStream, type LevelWithSilent, type Logger, pino, stdTimeFunctions } from 'pino'
+import { escapeText } from '../escape-text.ts'
 
 export interface LoggerOptions {
   /** The member's name, logged as `node` on every line. */
@@ -13,13 +14,6 @@ export interface LoggerOptions {
 
 const MASKED = ['secret', '*.secret', 'context', '*.context', 'headers.authorization', 'headers["quorate-context"]']
 
-/** JSON allows these in a string, but log collectors end lines at some of them, and terminals obey the others. */
-const UNSAFE = /[\x7f-\x9f\p{Bidi_Control}\p{Zl}\p{Zp}]/gu
-
-function escapeLine(line: string): string {
-  return line.replace(UNSAFE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
-}
-
 export function createLogger(options: LoggerOptions): Logger {
   return pino(
     {
@@ -27,7 +21,8 @@ export function createLogger(options: LoggerOptions): Logger {
       base: { node: options.node },
       timestamp: stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
-      hooks: { streamWrite: escapeLine },
+      // JSON allows characters in a string at which log collectors end a line, and others that terminals obey.
+      hooks: { streamWrite: (line) => `${escapeText(line.trimEnd())}\n` },
       redact: { paths: MASKED, censor: '***' },
     },
     options.destination,

@@ -2,6 +2,7 @@
 // stale is left behind.
 
 import { Counter, Gauge, Registry } from '@prometheus-io/client'
+import { unicodeEscape } from '../escape-text.ts'
 import { histogramText, type LabelledHistogram } from './histogram-text.ts'
 
 export type Sample = readonly [labels: Readonly<Record<string, string | number>>, value: number]
@@ -61,11 +62,7 @@ const UNPRINTABLE = /(?!\n)[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]|\\(?=u[0-9a-f]{4
 /** Clients choose some label values, such as the names of buckets. */
 function printable(labels: Sample[0]): Sample[0] {
   const escaped = Object.entries(labels).map(
-    ([name, value]) => [name, String(value).replace(UNPRINTABLE, escapeCharacter)] as const,
+    ([name, value]) => [name, String(value).replace(UNPRINTABLE, unicodeEscape)] as const,
   )
   return Object.fromEntries(escaped)
-}
-
-function escapeCharacter(character: string): string {
-  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
 }

@@ -1,6 +1,7 @@
 // Repeats a client's input in an error message. Invariant: the result has no control characters, so it is safe to
 // print.
 
+import { escapeText } from '../../../support/escape-text.ts'
 import { shellWord } from '../../../support/shell-word.ts'
 
 const QUOTED_CHARS_MAX = 80
@@ -10,15 +11,7 @@ export function quoted(value: unknown): string {
   if (Array.isArray(value)) return `an array of length ${value.length}`
   if (typeof value === 'object' && value !== null) return 'an object'
   if (typeof value !== 'string') return String(value)
-  return printable(JSON.stringify(value.length > QUOTED_CHARS_MAX ? `${value.slice(0, QUOTED_CHARS_MAX)}…` : value))
-}
-
-/** Escapes control characters, line separators and bidirectional controls. */
-export function printable(text: string): string {
-  return text.replace(
-    /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
+  return escapeText(JSON.stringify(value.length > QUOTED_CHARS_MAX ? `${value.slice(0, QUOTED_CHARS_MAX)}…` : value))
 }
 
 /** The command that changes a bucket's setting, for a POSIX shell. */

@@ -10,7 +10,8 @@ import type { Decoder } from './decoder.ts'
 import { callerOf } from '../connections/incoming-request.ts'
 import { JSON_BODY_LIMITS } from '../limits.ts'
 import { Refusal } from '../errors/problems.ts'
-import { printable, quoted } from '../errors/wording.ts'
+import { escapeText } from '../../../support/escape-text.ts'
+import { quoted } from '../errors/wording.ts'
 
 export const JSON_TYPE: RegExp = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i
 export const UNDECLARED_TYPE: RegExp = /^(?:application\/x-www-form-urlencoded\s*(?:;|$)|$)/i
@@ -58,7 +59,7 @@ export function decodeJson(text: string, parse: (json: string) => unknown = JSON
   try {
     return parse(text.replace(/^\uFEFF/, ''))
   } catch (error) {
-    throw new Refusal('bad-body', `the body is not valid JSON: ${printable(messageOf(error))}`)
+    throw new Refusal('bad-body', `the body is not valid JSON: ${escapeText(messageOf(error))}`)
   }
 }
 

@@ -7,6 +7,7 @@
 import type { ServerResponse } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { invariant } from '../../../errors.ts'
+import { unicodeEscape } from '../../../support/escape-text.ts'
 import { acceptWeight } from '../requests/accept.ts'
 import type { BodyBudget } from '../requests/body-budget.ts'
 import { NO_ROOM } from '../errors/failures.ts'
@@ -29,7 +30,7 @@ const UNICODE_NEWLINES = /[\u0085\u2028\u2029]/g
 /** An event without `json` only updates the reader's last event id. */
 export function eventText(id: string | null, json: string | null): string {
   invariant(id === null || !/[\0\r\n]/.test(id), 'an event id is one line')
-  const data = json?.replace(UNICODE_NEWLINES, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  const data = json?.replace(UNICODE_NEWLINES, unicodeEscape)
   return `${id === null ? '' : `id: ${id}\n`}${data === undefined ? '' : `data: ${data}\n`}\n`
 }
 

@@ -50,7 +50,7 @@ test('the cluster name of another node reaches messages without control characte
   configure(joining, { join: [`${other.name}:7481`] })
   for (const host of [other, joining]) scenario.cluster.start(host)
   await scenario.until(() => joining.fatal !== null)
-  expect(joining.fatal).toContain('node-4 has "simulated", node-3 has "red?[31m?line"')
+  expect(joining.fatal).toContain('node-4 has "simulated", node-3 has "red\\u001b[31m\\nline"')
 })
 
 /** `sole` has formed its own cluster, and will be told to join the other at its next start. */
