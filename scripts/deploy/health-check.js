@@ -15,6 +15,7 @@ import { readFileSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
 import { availableParallelism } from 'node:os'
 import { text as textOf } from 'node:stream/consumers'
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
 
 /** @typedef {(name: string) => string} Source Takes the name of a flag, and returns its value or an empty string. */
 
@@ -57,15 +58,9 @@ function fromConfig(name) {
   return unquote(String(config[key] ?? ''))
 }
 
-/**
- * Reads UTF-8, or UTF-16, whose byte order shows in the zero byte of the first character.
- * @param {string} file
- */
+/** @param {string} file */
 function read(file) {
-  const bytes = readFileSync(file)
-  const zero = bytes.indexOf(0)
-  if (zero === -1) return new TextDecoder().decode(bytes)
-  return new TextDecoder(zero % 2 === 0 ? 'utf-16be' : 'utf-16le').decode(bytes)
+  return legacyHookDecode(readFileSync(file))
 }
 
 function unquote(text = '') {

@@ -1,19 +1,20 @@
 // Decodes the files that settings are read from, and parses JSON without ever quoting it in an error.
 
+import { createRequire } from 'node:module'
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
+import type * as Jsonc from 'jsonc-parser'
+
 export type JsonOutcome =
   | { readonly type: 'value'; readonly value: unknown }
   /** Both count from 1. */
   | { readonly type: 'syntax-error'; readonly line: number; readonly column: number }
 
-/**
- * Decodes UTF-8 or UTF-16 and drops a byte order mark. UTF-16 without one is recognized by the zero byte of its first
- * character.
- */
+/** Decodes UTF-8, or the encoding that a byte order mark names. Throws if one of the first two characters is zero. */
 export function decodeText(bytes: Uint8Array): string {
-  const [first, second] = bytes
-  const isLittleEndian = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0)
-  const isBigEndian = (first === 0xfe && second === 0xff) || (first === 0 && second !== 0)
-  return new TextDecoder(isLittleEndian ? 'utf-16le' : isBigEndian ? 'utf-16be' : 'utf-8').decode(bytes)
+  const text = legacyHookDecode(bytes)
+  if (text.slice(0, 2).includes('\0'))
+    throw new Error('it is binary, or UTF-16 without a byte order mark; save it as UTF-8')
+  return text
 }
 
 /**
@@ -24,32 +25,11 @@ export function parseJson(content: string): JsonOutcome {
   try {
     return { type: 'value', value: JSON.parse(text) }
   } catch {
-    const lines = text.slice(0, errorOffset(text)).split(/\r\n?|\n/)
+    // `JSON.parse` gives no position for an unexpected token. Only a faulty file waits for this parser to load.
+    const { parse } = createRequire(import.meta.url)('jsonc-parser') as typeof Jsonc
+    const errors: Jsonc.ParseError[] = []
+    parse(text, errors, { disallowComments: true })
+    const lines = text.slice(0, errors[0]?.offset).split(/\r\n?|\n/)
     return { type: 'syntax-error', line: lines.length, column: (lines.at(-1) ?? '').length + 1 }
-  }
-}
-
-/**
- * `JSON.parse` gives no position for an unexpected token, so this bisects for the longest prefix that could still
- * become JSON.
- */
-function errorOffset(text: string): number {
-  let low = 0
-  let high = text.length
-  while (low < high) {
-    const middle = Math.ceil((low + high) / 2)
-    if (isJsonPrefix(text.slice(0, middle))) low = middle
-    else high = middle - 1
-  }
-  return low
-}
-
-function isJsonPrefix(prefix: string): boolean {
-  try {
-    JSON.parse(prefix)
-    return true
-  } catch (error) {
-    const message = error instanceof Error ? error.message : ''
-    return message.startsWith('Unexpected end') || message.includes(` at position ${prefix.length} `)
   }
 }

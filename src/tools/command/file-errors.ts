@@ -1,18 +1,9 @@
 // Explains why a file that the user named cannot be read or written.
 
-import { readFileSync } from 'node:fs'
 import { codeOf } from '../../errors.ts'
 import { reasonOf } from '../../server/io/system-error.ts'
 import { CommandError, EXIT, UsageError } from './exit-status.ts'
 import { escapeText, quote } from './text.ts'
-
-export function readNamedFile(path: string): Buffer {
-  try {
-    return readFileSync(path)
-  } catch (error) {
-    throw unreadableFile(path, error)
-  }
-}
 
 export function unreadableFile(path: string, error: unknown): CommandError {
   return new UsageError(`cannot read ${quote(path)}: ${escapeText(reasonOf(error))}`)

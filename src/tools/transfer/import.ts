@@ -58,7 +58,7 @@ export async function runImport(file: string, options: ImportOptions, env: Impor
   const isPiped = await isStandardInput(file)
   const source = isPiped ? { chunks: env.input, bytes: 0 } : open(file)
   try {
-    if (!isPiped) await refuseOtherFormats(file)
+    if (!isPiped) await refuseOtherFormats(file, options.encoding)
     if (options.dryRun) return await dryRunOfFile(fileInput(source, input), options, env)
     if (options.bucket === undefined) throw new UsageError("error: required option '--bucket <bucket>' not specified")
     await using connection = await env.connect()
@@ -93,11 +93,11 @@ function open(file: string): Source {
  * Throws if the file is in a format that an import cannot read, such as a Redis snapshot. This check comes first, so
  * that the user is not told to name a bucket or start a node in vain.
  */
-async function refuseOtherFormats(file: string): Promise<void> {
+async function refuseOtherFormats(file: string, encoding: string | undefined): Promise<void> {
   if (!statSync(file).isFile()) return
   const head = createReadStream(file, { start: 0 })
   try {
-    await toUtf8(head, undefined, () => {}).next()
+    await toUtf8(head, encoding, () => {}).next()
   } catch (error) {
     // The import itself reports any other error.
     if (error instanceof UsageError) throw error

@@ -53,8 +53,6 @@ const ENCODINGS: Record<string, (text: string) => Buffer> = {
   'UTF-8 with a BOM': (text) => Buffer.from(`\uFEFF${text}`),
   'UTF-16LE with a BOM': (text) => Buffer.from(`\uFEFF${text}`, 'utf16le'),
   'UTF-16BE with a BOM': (text) => Buffer.from(`\uFEFF${text}`, 'utf16le').swap16(),
-  'UTF-16LE': (text) => Buffer.from(text, 'utf16le'),
-  'UTF-16BE': (text) => Buffer.from(text, 'utf16le').swap16(),
 }
 
 describe('spellings', () => {
@@ -129,6 +127,15 @@ describe('spellings', () => {
       QUORATE_JOIN_FILE: `'${file(encode('a\r\nb\r\n'))}'`,
     }
     expect(await values([], env)).toMatchObject({ data: '/größe', join: ['a:7481', 'b:7481'] })
+  })
+
+  it('refuses a file in UTF-16 without a byte order mark, and only warns of such a secret', async () => {
+    const text = '{"port": 1}'
+    for (const path of [file(Buffer.from(text, 'utf16le')), file(Buffer.from(text, 'utf16le').swap16())]) {
+      expect(await refusal(['--config', path])).toContain('UTF-16 without a byte order mark')
+      expect((await runCli(['token', 'list', '--auth-file', path])).stderr).toMatch(/auth file: .*UTF-16 without/)
+      expect((await runCli(['config'], { env: { QUORATE_SECRET_FILE: path } })).stderr).toContain('seems to be UTF-16')
+    }
   })
 
   it('takes secrets and the data directory literally, and warns where that may surprise', async () => {

@@ -3,6 +3,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { Packr } from 'msgpackr'
@@ -17,7 +18,7 @@ import {
   type RunOptions,
   type Seen,
 } from './fake-node.ts'
-import { WITHIN_MS } from './started-node.ts'
+import { scratchDirectory, WITHIN_MS } from './started-node.ts'
 
 async function importText(
   reply: (request: Seen) => Reply,
@@ -192,6 +193,14 @@ test('--partial-keys accepts a row in which one of the key columns is empty', as
 test.for(['', '--dry-run'])('the summary names the header, with %j', async (flags) => {
   const { summary } = await importText(created, 'Settings\nkey,value\ntheme,dark\n', flags)
   expect(summary).toMatchObject({ items: 1, header: { line: 2, cells: ['key', 'value'] } })
+})
+
+test('a file in UTF-16 without a byte order mark is read only with --encoding', async () => {
+  const file = join(scratchDirectory(), 'table.csv')
+  writeFileSync(file, 'key,value\ntheme,dark\n', 'utf16le')
+  const refused = await runCli(['import', file, '--dry-run'])
+  expect([refused.status, refused.stderr]).toEqual([2, expect.stringContaining('UTF-16 without a byte order mark')])
+  expect(await runCli(['import', file, '--dry-run', '--encoding', 'utf-16le'])).toMatchObject({ status: 0 })
 })
 
 test.for(['', '--key-template id', '--key-field id --key-position'])(

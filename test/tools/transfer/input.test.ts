@@ -58,8 +58,6 @@ const SAVED_AS: Readonly<Record<string, (text: string) => string | Buffer>> = {
   'UTF-8 with a BOM': (text) => `\ufeff${text}`,
   'UTF-16LE with a BOM': (text) => Buffer.from(`\ufeff${text}`, 'utf16le'),
   'UTF-16BE with a BOM': (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16(),
-  'UTF-16LE': (text) => Buffer.from(text, 'utf16le'),
-  'UTF-16BE': (text) => Buffer.from(text, 'utf16le').swap16(),
   gzip: (text) => gzipSync(text),
 }
 
@@ -97,6 +95,15 @@ describe('encodings', () => {
     expect((await read(latin1, { encoding: 'windows-1252' })).items).toEqual(['Müller=1', 'ok=2', 't=€'])
     const marked = await read(`\ufeff${TABLE}`, { encoding: 'windows-1252' })
     expect(marked).toMatchObject({ items: ROWS, notices: matching(/byte order mark/) })
+  })
+
+  test.each([
+    ['utf-16le', (text: string) => Buffer.from(text, 'utf16le')],
+    ['utf-16be', (text: string) => Buffer.from(text, 'utf16le').swap16()],
+  ])('%s without a byte order mark needs --encoding', async (encoding, save) => {
+    for (const text of [TABLE, LINES, '名前,key\n太郎,a\n'])
+      expect(await read(save(text))).toMatchObject({ items: [], error: matching(/byte order mark.*--encoding/)[0] })
+    expect((await read(save(TABLE), { encoding })).items).toEqual(ROWS)
   })
 
   test('bytes that are invalid in the given encoding are not replaced', async () => {

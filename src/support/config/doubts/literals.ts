@@ -35,7 +35,7 @@ function secretDoubts(candidate: Candidate, { settings }: Reading): Doubt[] {
 }
 
 function flawOfSecret(text: string): string | null {
-  if (/^\uFFFD\uFFFD.?\0/s.test(text))
+  if (/^(?:\uFFFD\uFFFD.?\0|\0?(?:[ -~]\0){4})/s.test(text))
     return 'seems to be UTF-16 but is read as UTF-8, so it differs from the same text elsewhere'
   // Random bytes can match any of the patterns below.
   if (text.includes('\uFFFD')) return null

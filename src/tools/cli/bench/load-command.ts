@@ -79,7 +79,8 @@ async function measureMix(flags: LoadFlags, io: CommandIo): Promise<Failures> {
   const { NodeClient } = await import('../connection/node-client.ts')
   const { LoadGenerator } = await import('./load-generator.ts')
   const urls = originsOf(flags, io)
-  const nodes = urls.map((origin) => new NodeClient(origin, credentialsOf(flags, io)))
+  const credentials = await credentialsOf(flags, io)
+  const nodes = urls.map((origin) => new NodeClient(origin, credentials))
   const shape = shapeOf(flags, Math.max(flags.concurrency, nodes.length))
   const readFraction = flags.reads ?? READ_FRACTION_DEFAULT
   const load = new LoadGenerator(nodes, { ...shape, readFraction, headers: keyHeaders(flags) })
@@ -97,7 +98,7 @@ async function measureMix(flags: LoadFlags, io: CommandIo): Promise<Failures> {
 async function compareQuorums(flags: LoadFlags, io: CommandIo): Promise<Failures> {
   const { findCoordinators } = await import('./coordinators.ts')
   const { QuorumLoad } = await import('./quorum-load.ts')
-  const found = await findCoordinators(originsOf(flags, io), credentialsOf(flags, io), flags.bucket)
+  const found = await findCoordinators(originsOf(flags, io), await credentialsOf(flags, io), flags.bucket)
   const { nodes } = found
   const n = replicasOf(found)
   const shape = shapeOf(flags, flags.concurrency)

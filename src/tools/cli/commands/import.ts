@@ -4,13 +4,12 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
 import { InvalidArgumentError, type Command } from 'commander'
 import { UsageError } from '../../command/exit-status.ts'
-import { readNamedFile } from '../../command/file-errors.ts'
 import { escapeText, quote } from '../../command/text.ts'
-import { decodeText } from '../../../support/config/text-file.ts'
 import { messageOf } from '../../../errors.ts'
 import type { RedisCredentials } from '../../transfer/redis/address.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
 import { type CredentialFlags, credentialsOf } from '../connection/credentials.ts'
+import { readPemFile } from '../connection/pem-file.ts'
 import { integer, oneOf, ttl } from '../arguments/flag-values.ts'
 import { addNodeFlags } from '../connection/node-command.ts'
 import { addWriteFlags, environmentOf } from '../transfers/transfer-command.ts'
@@ -68,7 +67,11 @@ export function register(command: Command, io: CommandIo): void {
     .option('--overwrite', "replace other values instead of adding siblings; of a file's duplicate keys, keep the last")
     .option('--ttl <duration>', 'time until each value expires, such as 90s or 7d, or "none"; a number is seconds', ttl)
     .option('--format <format>', 'json, jsonl, csv or tsv (default: by content and extension)', oneOf(FORMATS))
-    .option('--encoding <name>', 'such as windows-1252 or shift_jis (default: UTF-8 or UTF-16)', encoding)
+    .option(
+      '--encoding <name>',
+      'such as windows-1252 or shift_jis (default: UTF-8, or what a byte order mark says)',
+      encoding,
+    )
     .option('--entries', 'JSON: the file is one object; each member is a key and its value')
     .option('--items-field <name>', 'JSON: the field that holds the items, such as data or result.rows')
     .option('--delimiter <character>', 'CSV: what separates the cells, or "tab" (default: detected)', delimiter)
@@ -91,7 +94,8 @@ export function register(command: Command, io: CommandIo): void {
     const env = { ...environmentOf(command, io), onInterrupt }
     if (!isRedis) return (await import('../../transfer/import.ts')).runImport(file, command.optsWithGlobals(), env)
     const { importFromRedis } = await import('../../transfer/redis/import.ts')
-    await importFromRedis(file, sourceCredentialsOf(command.optsWithGlobals(), io), command.optsWithGlobals(), env)
+    const credentials = await sourceCredentialsOf(command.optsWithGlobals(), io)
+    await importFromRedis(file, credentials, command.optsWithGlobals(), env)
   })
 }
 
@@ -119,8 +123,8 @@ function onInterrupt(listener: () => void): Disposable {
   return { [Symbol.dispose]: stopListening }
 }
 
-function sourceCredentialsOf(flags: SourceFlags, io: CommandIo): RedisCredentials {
-  const { ca, tlsName } = credentialsOf(flags, io)
+async function sourceCredentialsOf(flags: SourceFlags, io: CommandIo): Promise<RedisCredentials> {
+  const { ca, tlsName } = await credentialsOf(flags, io)
   return {
     password: io.env['REDISCLI_AUTH'],
     ca,
@@ -136,8 +140,8 @@ function clientCertificateOf({ sourceTlsCert, sourceTlsKey }: SourceFlags): Redi
     throw new UsageError('--source-tls-key needs its certificate in --source-tls-cert')
   }
   const keyPath = sourceTlsKey ?? sourceTlsCert
-  const cert = decodeText(readNamedFile(sourceTlsCert))
-  const key = sourceTlsKey === undefined ? cert : decodeText(readNamedFile(sourceTlsKey))
+  const cert = readPemFile(sourceTlsCert)
+  const key = sourceTlsKey === undefined ? cert : readPemFile(sourceTlsKey)
   if (!cert.includes('CERTIFICATE-----'))
     throw new UsageError(`--source-tls-cert: ${quote(sourceTlsCert)} has no certificate in PEM form`)
   if (!key.includes('PRIVATE KEY-----'))

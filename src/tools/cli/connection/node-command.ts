@@ -72,7 +72,7 @@ export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: N
     )
   // The HTTP client takes longer to load than everything else, so it is loaded only when needed.
   const clients = await import('./node-client.ts')
-  const node = new clients.NodeClient(origin, credentialsOf(flags, io), flags.json)
+  const node = new clients.NodeClient(origin, await credentialsOf(flags, io), flags.json)
   try {
     return await use(node)
   } finally {
@@ -89,7 +89,7 @@ export async function clientFor(bucket: string, flags: NodeFlags, io: CommandIo)
   if (origins.length === 1)
     await withNode({ ...flags, url: origins.join() }, io, (node) => node.askJson('GET', bucketPath(bucket), 'conflict'))
   const clients = await import('./node-client.ts')
-  return new clients.ClusterClient(origins, credentialsOf(flags, io))
+  return new clients.ClusterClient(origins, await credentialsOf(flags, io))
 }
 
 type Show = (io: CommandIo, body: JsonObject) => Promise<void>

@@ -5,6 +5,7 @@
 
 import { hash, randomBytes } from 'node:crypto'
 import { jsonObject } from '../../command/json-object.ts'
+import { messageOf } from '../../../errors.ts'
 import { decodeText, parseJson } from '../../../support/config/text-file.ts'
 import type { StoredToken } from '../../../server/service/access-control.ts'
 import { isScope, SCOPE_RULE } from '../../../server/service/scopes.ts'
@@ -47,7 +48,12 @@ export function formatAuthFile(entries: readonly TokenEntry[]): string {
 /** Throws an error that names `path` and the cause. It never quotes the content, which may be some other secret. */
 export function parseAuthFile(content: Uint8Array, path: string): TokenEntry[] {
   const invalid = (problem: string): Error => new Error(`${path} is not a valid auth file: ${problem}`)
-  const text = decodeText(content)
+  let text: string
+  try {
+    text = decodeText(content)
+  } catch (error) {
+    throw invalid(messageOf(error))
+  }
   if (text.trim() === '') throw invalid('it is empty; "quorate token create" adds a token')
   const json = parseJson(text)
   if (json.type === 'syntax-error') throw invalid(`it is not valid JSON (line ${json.line}, column ${json.column})`)

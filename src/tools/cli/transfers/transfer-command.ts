@@ -25,7 +25,12 @@ interface TransferFlags extends NodeFlags {
 
 export async function openConnection(flags: TransferFlags, io: CommandIo, onWarning: Warn): Promise<Connection> {
   const connections = await import('../../transfer/connection.ts')
-  return connections.Connection.open(originsOf(flags, io), credentialsOf(flags, io), flags.retryFor * 1000, onWarning)
+  return connections.Connection.open(
+    originsOf(flags, io),
+    await credentialsOf(flags, io),
+    flags.retryFor * 1000,
+    onWarning,
+  )
 }
 
 export function environmentOf(command: Command, io: CommandIo): Environment {

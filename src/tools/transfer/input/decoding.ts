@@ -5,6 +5,7 @@
 
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 import { ByteWindow } from './byte-window.ts'
 import { BrokenInput, needsOption, type Notify } from './item.ts'
 
@@ -20,15 +21,11 @@ const OTHER_FORMATS: readonly (readonly [RegExp, string])[] = [
   ],
 ]
 
-const BYTE_ORDER_MARKS = [
-  ['efbbbf', 'utf-8'],
-  ['fffe', 'utf-16le'],
-  ['feff', 'utf-16be'],
-] as const
-
 const NEVER_IN_UTF8 = Buffer.of(0xff)
 const HEAD_BYTES = 4
 const RDB_HEAD_BYTES = 10
+/** UTF-16 has a zero byte in every delimiter and line break, so this many bytes reveal it. */
+const TEXT_HEAD_BYTES = 64
 
 /** `encoding` is a name that `TextDecoder` knows. A byte order mark overrides it. */
 export async function* toUtf8(
@@ -41,11 +38,15 @@ export async function* toUtf8(
   const head = await headOf(window)
   const other = OTHER_FORMATS.find(([start]) => start.test(head))
   if (other !== undefined) throw needsOption(`the input is ${other[1]}`)
-  const [mark = '', marked] = BYTE_ORDER_MARKS.find(([start]) => head.startsWith(start)) ?? []
-  if (marked !== undefined && encoding !== undefined && marked.slice(0, 6) !== encoding.slice(0, 6))
+  const marked = getBOMEncoding(window.bytes)
+  if (marked !== null && encoding !== undefined && marked.slice(0, 6) !== encoding.slice(0, 6))
     notify(`the input starts with the byte order mark of ${marked}, so --encoding ${encoding} is ignored`)
-  window.consume(mark.length / 2)
-  const used = marked ?? encoding ?? guessEncoding(window.bytes)
+  if (marked !== null) window.consume(marked === 'utf-8' ? 3 : 2)
+  else if (encoding === undefined && window.bytes.subarray(0, TEXT_HEAD_BYTES).includes(0))
+    throw needsOption(
+      'the input has zero bytes, so it may be UTF-16 without a byte order mark; name its encoding, as in --encoding utf-16le',
+    )
+  const used = marked ?? encoding ?? 'utf-8'
   yield* used === 'utf-8' ? window.rest() : transcode(window.rest(), used)
 }
 
@@ -64,17 +65,6 @@ async function headOf(window: ByteWindow): Promise<string> {
   // A pipe may be slow, so wait for more bytes only if the input starts like a Redis snapshot (RDB).
   if (/^(?:REDI|VALK)/.test(window.bytes.toString('latin1', 0, HEAD_BYTES))) await window.fillTo(RDB_HEAD_BYTES)
   return window.bytes.toString('hex', 0, RDB_HEAD_BYTES)
-}
-
-/** Tells UTF-16 from UTF-8. Text has no zero bytes, except in UTF-16, where they are the high bytes of ASCII. */
-function guessEncoding(head: Buffer): string {
-  const zero = head.subarray(0, 64).indexOf(0)
-  if (zero < 0) return 'utf-8'
-  const sample = head.subarray(0, 256)
-  const inStep = sample.filter((byte, at) => byte === 0 && at % 2 === zero % 2).length
-  const outOfStep = sample.filter((byte) => byte === 0).length - inStep
-  if (inStep < 2 || outOfStep * 4 > inStep) return 'utf-8'
-  return zero % 2 === 1 ? 'utf-16le' : 'utf-16be'
 }
 
 async function* transcode(chunks: AsyncIterable<Buffer>, encoding: string): AsyncGenerator<Buffer> {
