@@ -1,5 +1,7 @@
-import { PassThrough } from 'node:stream'
+import { once } from 'node:events'
+import { PassThrough, Readable } from 'node:stream'
 import { expect, test } from 'vitest'
+import { onLines } from '../../../src/tools/cli/processes/log-lines.ts'
 import { readableLog } from '../../../src/tools/cli/terminal/readable-log.ts'
 import { createLogger } from '../../../src/support/telemetry/logger.ts'
 
@@ -44,4 +46,14 @@ test('a JSON line has no character at which a log collector could split it', () 
   createLogger({ node: 'a', level: 'info', destination: { write: (text) => (line = text) } }).warn({ bucket }, bucket)
   expect(line).toMatch(/^[ -~]+\n$/)
   expect(JSON.parse(line)).toMatchObject({ bucket, msg: bucket })
+})
+
+test('the output of a child is split only at line feeds, wherever its chunks end', async () => {
+  const written = ['a\rb\u2028c\u2029d', '', 'é']
+  const chunks = [...Buffer.from(written.join('\n'))].map((byte) => Buffer.of(byte))
+  const stream = Readable.from(chunks, { objectMode: false })
+  const lines: string[] = []
+  onLines(stream, (line) => lines.push(line))
+  await once(stream, 'end')
+  expect(lines).toEqual(written)
 })

@@ -6,10 +6,10 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import split from 'split2'
 import { deferred } from '../../../clients/client/deferred.ts'
 import { clearTimeout, setTimeout } from '../../../clients/client/time.ts'
 import { escapeText } from '../../command/text.ts'
+import { onLines } from './log-lines.ts'
 import { serverEnvironment, serverFlags } from '../startup/runtime.ts'
 
 export interface ChildNodePlan {
@@ -86,8 +86,7 @@ export class ChildNode {
     this.ready.catch(() => {})
     const { stderr } = this.child
     if (verbose !== null && stderr !== null) {
-      // `node:readline` would also end a line at a carriage return or U+2028 in text from a client.
-      stderr.pipe(split('\n')).on('data', (line: string) => {
+      onLines(stderr, (line) => {
         verbose(escapeText(line))
         try {
           if (this.running) writeSync(log, `${line}\n`)
@@ -161,7 +160,7 @@ export class ChildNode {
     const { stdout } = this.child
     return new Promise((resolve, reject) => {
       if (stdout !== null) {
-        stdout.pipe(split('\n')).on('data', (line: string) => {
+        onLines(stdout, (line) => {
           this.#isReady ||= line.startsWith('ready ')
           if (this.#isReady) resolve(line)
         })

@@ -5,13 +5,13 @@
 import { spawn } from 'node:child_process'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import split from 'split2'
 import { escapeText } from '../../command/text.ts'
 import type { Doubt } from '../../../support/config/doubts/doubt.ts'
 import type { Configuration } from '../../../support/config/resolve.ts'
 import type { Settings } from '../../../support/config/settings.ts'
 import type { RingSummary } from '../../../server/node/status/ring-summary.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
+import { onLines } from './log-lines.ts'
 import { serverEnvironment, serverFlags } from '../startup/runtime.ts'
 
 /** How a member uses the client port on which all processes of its node listen. */
@@ -70,9 +70,8 @@ export function spawnMember(
     child.once('close', (code, signal) => resolve({ code, how: signal ?? `exit status ${code}` }))
     child.on('error', ({ message }) => child.pid === undefined && resolve({ code: 1, how: message }))
   })
-  // There is no pipe if the process could not be spawned for lack of descriptors. `node:readline` would also end a line
-  // at a carriage return or U+2028 in text from a client.
-  child.stderr?.pipe(split('\n')).on('data', (line: string) => on.line(escapeText(line)))
+  // There is no pipe if the process could not be spawned for lack of descriptors.
+  if (child.stderr) onLines(child.stderr, (line) => on.line(escapeText(line)))
   child.on('message', (message: MemberReport | RingSummary) => {
     if (message === 'loaded') child.send(orders, () => {})
     else if (typeof message === 'string') on.report(message)
