@@ -63,7 +63,6 @@ export class SessionBucket {
         adapter: 'QuorateStore',
         ownOptions: ['ttl'],
         defaultBucket: 'sessions',
-        // The preset "sessions", spelled out because nodes of release 0.1.0 know no presets.
         defaultSettings: { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' },
         whyUnusable: ({ conflict }) =>
           conflict === 'siblings'

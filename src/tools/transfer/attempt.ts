@@ -20,8 +20,6 @@ export interface Cluster {
   readonly signal: AbortSignal
   /** Whether the nodes should serve other requests first. */
   readonly hasLowPriority: boolean
-  /** False once a node has turned out to lack `POST /v1/batch`. */
-  hasBatches: boolean
   /** Aborts `signal`. */
   noteReplaced(): void
 }

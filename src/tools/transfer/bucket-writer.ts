@@ -231,7 +231,7 @@ export class BucketWriter {
     const { readLevels, w, dryRun } = this.#options
     if (!this.#readsFirst && !dryRun)
       for (const job of jobs) job.puts = this.#putsOf(job, job.values, { onlyIfAbsent: true })
-    const { name, hasDefaultTtl } = this.#bucket
+    const { name } = this.#bucket
     let level = 0
     let open = jobs
     const work = async (attempt: Attempt): Promise<Failure[]> => {
@@ -241,7 +241,7 @@ export class BucketWriter {
       for (let ready = open; ready.length > 0; ready = ready.filter((job) => !job.isDone && job.failure === null)) {
         await this.#read(new KeyStore(attempt, name, { headers }), ready)
         for (const [relaxesLimits, group] of Map.groupBy(ready, (job) => job.mayExceedLimits))
-          await this.#write(new KeyStore(attempt, name, { headers, hasDefaultTtl, relaxesLimits }), group)
+          await this.#write(new KeyStore(attempt, name, { headers, relaxesLimits }), group)
       }
       open = open.filter(({ isDone }) => !isDone)
       const failures = open.flatMap(({ failure }) => failure ?? [])
@@ -377,7 +377,7 @@ export class BucketWriter {
     const { ttl } = this.#options
     if (typeof wanted.expiresAtMs === 'number') {
       // Only a batch stores an expiry to the millisecond. A single request sends a TTL.
-      const toleranceMs = this.#connection.hasBatches && isBatchable(wanted) ? 0 : TTL_TOLERANCE_MS
+      const toleranceMs = isBatchable(wanted) ? 0 : TTL_TOLERANCE_MS
       return held !== null && Math.abs(held - wanted.expiresAtMs) <= toleranceMs
     }
     // A TTL counts from now, so the value is written again to renew it, unless the policy replaces nothing.

@@ -3,7 +3,7 @@
 // counts from the first failure and may be infinite, and the error messages for wrong addresses.
 //
 // Invariant: a connection serves one cluster. Each request carries the cluster's id, so that a node of another cluster
-// refuses it. Nodes before release 0.4.0 ignore the id; the client's probes and `confirm` detect the change for them.
+// refuses it.
 
 import { setMaxListeners } from 'node:events'
 import { onAbort } from '../../clients/client/abort.ts'
@@ -42,7 +42,6 @@ export class ReplacedError extends CommandError {}
 
 export class Connection implements Cluster, AsyncDisposable {
   clusterId = ''
-  hasBatches = true
   hasLowPriority = false
   readonly losses: SeenLosses = new SeenLosses()
   /** The number of requests and records that were sent again. */

@@ -1,5 +1,5 @@
 // Reads and writes many keys of one bucket, within one attempt. The client's `sendBatch` carries the operations, and
-// its `sendSingle` those that a batch cannot carry or whose node has no batches.
+// its `sendSingle` those that a batch cannot carry.
 
 import { sendBatch } from '../../clients/client/requests/batch-request.ts'
 import type { Channel } from '../../clients/client/requests/channel.ts'
@@ -52,7 +52,6 @@ type Reads = Map<string, Found | Failure>
 interface StoreOptions {
   /** Headers of every request, such as `quorate-r`. */
   readonly headers: Readonly<Record<string, string>>
-  readonly hasDefaultTtl?: boolean
   readonly relaxesLimits?: boolean
 }
 
@@ -126,7 +125,7 @@ export class KeyStore {
     }
     for (const [position, put] of puts.entries()) {
       if (put.change === undefined && !isBatchable(put.value)) continue
-      const operation = this.#operationOf(put, true)
+      const operation = this.#operationOf(put)
       const size = estimatedBytes(operation) + ELEMENT_BYTES * (12 + put.value.meta.length)
       if (bytes + size > BATCH_BYTES_MAX) await flush()
       batch.push(operation)
@@ -136,7 +135,7 @@ export class KeyStore {
     await flush()
     const rest = puts.entries()
     const work = async (): Promise<void> => {
-      for (const [position, put] of rest) results[position] ??= await this.#single(this.#operationOf(put, false))
+      for (const [position, put] of rest) results[position] ??= await this.#single(this.#operationOf(put))
     }
     await Promise.all(Array.from({ length: SINGLE_REQUESTS_MAX }, work))
     return results.filter((result) => result !== undefined)
@@ -156,14 +155,10 @@ export class KeyStore {
     return results
   }
 
-  #operationOf(
-    { key, value, ttl, idempotencyKey, context, onlyIfAbsent, ifMatch, change }: Put,
-    isBatched: boolean,
-  ): Operation {
+  #operationOf({ key, value, ttl, idempotencyKey, context, onlyIfAbsent, ifMatch, change }: Put): Operation {
     const { bytes, contentType, contentEncoding, expiresAtMs } = value
     const meta = value.meta.length === 0 ? undefined : Object.fromEntries(value.meta)
-    // A node without batches does not know the TTL `none`, so a single request has it only where it makes a difference.
-    const none = expiresAtMs === null && (isBatched || this.#options.hasDefaultTtl) ? 'none' : undefined
+    const none = expiresAtMs === null ? 'none' : undefined
     const sentTtl = expiresAtMs === undefined ? ttl : none
     return {
       bucket: this.#bucket,
@@ -183,13 +178,10 @@ export class KeyStore {
 
   /** Sends the operations as one batch. The caller must send each operation that gets no result as a single request. */
   async #batch(operations: readonly Operation[]): Promise<(Result | undefined)[]> {
-    const { cluster } = this.#attempt
-    if (operations.length === 0 || !cluster.hasBatches) return []
+    if (operations.length === 0) return []
     const channel = this.#channel()
     const results = await sendBatch(channel, operations, Infinity, Infinity)
-    if (results !== 'unsupported') return results.map((one) => (one === 'alone' ? undefined : channel.explain(one)))
-    cluster.hasBatches = false
-    return []
+    return results.map((one) => (one === 'alone' ? undefined : channel.explain(one)))
   }
 
   async #single(operation: Operation): Promise<Result> {
@@ -224,7 +216,7 @@ function foundOf({ values, context, etag }: Success): Found {
   return { ok: true, values: oldestFirst(values), context, etag: etag ?? undefined }
 }
 
-/** The values of an item of a feed or a listing, from release 0.3.0 on. Returns null if the key must be read alone. */
+/** The values of an item of a feed or a listing. Returns null if the key must be read alone. */
 export function valuesIn(item: JsonObject): Value[] | null {
   const listed = objectsAt(item, 'siblings')
   const siblings = siblingsIn(Object.fromEntries(item))?.map((sibling, at) => {

@@ -126,11 +126,8 @@ test('a lock waiter watches the holder’s value instead of reading it again', a
   expect(requestsOf(node)).toEqual(['PUT /v1/kv/b/k', 'GET /v1/kv/b/k', watch, watch, 'PUT /v1/kv/b/k'])
 })
 
-test.each([
-  problem(404, 'unknown-route'),
-  problem(409, 'upgrade-required'),
-  problem(429, 'overloaded', {}, { 'retry-after': '60' }),
-])('a lock waiter polls after a watch is refused with $status', async (refusal) => {
+test('a lock waiter polls after a watch is refused', async () => {
+  const refusal = problem(429, 'overloaded', {}, { 'retry-after': '60' })
   const held = done(200, 1, 'other')
   const [bucket, node] = await atomicBucket(UNMET, held, refusal, held, held, FREE, done(201, 2))
   expect((await bucket.lock('k')).fencingToken).toBe(2)

@@ -73,7 +73,6 @@ test('after three refusals, a fence has no end', () => {
 test.for([
   ['says so', { nowMs: NODE_MS + 200, keyAhead: true, outcome: 'not-applied' }, 1],
   ['has stored the attempt', { nowMs: NODE_MS + 5, keyAhead: true, outcome: 'unknown' }, NODE_MS + 5],
-  ['of release 0.9.0 refuses it in time', { nowMs: NODE_MS + 5, outcome: 'unknown' }, NODE_MS + 5],
 ] as const)('a write to a key that is ahead goes on at once without an end, if a node %s', ([, refusal, afterMs]) => {
   const fences = fencesAtZero()
   const write = sentAtZero(fences)

@@ -30,7 +30,7 @@ interface Members {
 /** `answer` answers the writes, except to the key `ready`. */
 async function members(
   answer: (isFirst: boolean, request: Received) => Answer = () => DONE,
-  features: Record<string, string> = { 'quorate-hedges': '?1' },
+  features: Record<string, string> = {},
   settings: object = { n: 3, conflict: 'atomic' },
 ): Promise<Members> {
   const done = 'r' in settings ? STORED : DONE
@@ -93,17 +93,9 @@ test('a write whose retry is refused keeps its key, and takes the result of its 
   expect((await calls)[0]).toBe(1)
 })
 
-test('writes are not hedged unless all members check the generation', async () => {
-  const { bucket, first } = await members(() => DONE, {})
-  await bucket.set('k', 1)
-  expect(writesAt(first).map((write) => [ageOf(write), generationOf(write)])).toEqual([[0, undefined]])
-})
-
 test.for<[string, Answer, unknown[]]>([
   ['a new generation', problem(409, 'hedge-refused', { generation: 5 }), ['5', '5']],
   ['a busy key', problem(409, 'hedge-refused'), [undefined, '4']],
-  ['an unknown header', problem(400, 'bad-header', { header: 'quorate-hedge-generation' }), [undefined, undefined]],
-  ['an unknown field', problem(400, 'unknown-property', { properties: ['hedgeGeneration'] }), [undefined, undefined]],
 ])('a write that is refused for %s starts again as a plain one', async ([, refusal, later]) => {
   const sent: Received[] = []
   const { bucket } = await members((_, request) => (sent.push(request) === 1 ? refusal : DONE))
@@ -132,7 +124,7 @@ test('a write that times out at a member which answers probes is not retried at 
 describe('a plain write', () => {
   /** The nodes' clocks are years away from the client's. */
   const NODE_MS = 1_000_000_000_000
-  const FEATURES = { 'quorate-hedges': '?1', 'quorate-fences': String(NODE_MS) }
+  const FEATURES = { 'quorate-fences': String(NODE_MS) }
   const SETTINGS = { n: 3, r: 2, w: 2, conflict: 'siblings' }
   const isFenced = ({ headers }: Received): boolean => 'quorate-fence' in headers
   const fenceOf = ({ headers }: Received): Fence => parseFence(String(headers['quorate-fence']))
@@ -212,11 +204,8 @@ describe('a plain write', () => {
     expect(await settled).toMatchObject([{ status }])
   })
 
-  test.for<[string, Answer]>([
-    ['an unknown header', problem(400, 'bad-header', { header: 'quorate-fence' })],
-    ['an unknown field', problem(422, 'unknown-property', { properties: ['fence'] })],
-    ['the mode of its bucket', problem(409, 'hedge-refused')],
-  ])('that is refused for %s starts again without a fence', async ([, refusal]) => {
+  test('that is refused for the mode of its bucket starts again without a fence', async () => {
+    const refusal = problem(409, 'hedge-refused')
     const sent: Received[] = []
     const { bucket } = await members((_, request) => (sent.push(request) === 1 ? refusal : STORED), FEATURES, SETTINGS)
     for (const key of ['k', 'other']) await bucket.set(key, 1)
@@ -225,7 +214,7 @@ describe('a plain write', () => {
   })
 
   test.for<[string, Record<string, string>, object]>([
-    ['beside an older member', { 'quorate-hedges': '?1' }, SETTINGS],
+    ['without the time of a node', {}, SETTINGS],
     ['with two replicas', FEATURES, { ...SETTINGS, n: 2 }],
     ['in a counter bucket', FEATURES, { ...SETTINGS, conflict: 'counter' }],
   ])('has no fence %s', async ([, features, settings]) => {

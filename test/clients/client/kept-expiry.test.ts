@@ -90,14 +90,10 @@ test('an update in doubt whose expiry then passes repeats its write instead of i
   })
 })
 
-const SENTENCE = 'the expiry must be in the future'
-
 test.for([
-  ['names the expiry, in any words', 2, 'k', { invalid: 'expiry', detail: 'too late' }],
-  ['is that of an older node', 2, 'k', { detail: `${SENTENCE}, by at most 100 years` }],
-  ['only quotes the sentence of older nodes', 1, 'k', { detail: `"${SENTENCE}" is not a content type` }],
-  ['is for a key with that sentence', 1, SENTENCE, { detail: 'no' }],
-] as const)('after a refusal that %s, the function has run %i times', async ([, runs, key, fields]) => {
+  ['names the expiry', 2, { invalid: 'expiry' }],
+  ['has another cause', 1, {}],
+] as const)('after a refusal that %s, the function has run %i times', async ([, runs, fields]) => {
   const receipt = RECEIPT.replace('strict', 'linearizable')
   const headers = { 'quorate-receipt': receipt, etag: '"1"', 'quorate-expires': '2100-01-01T00:00:00.000Z' }
   const read = { status: 200, headers, body: 1 }
@@ -107,6 +103,6 @@ test.for([
   await using db = createClient(node.url, { discover: false, timeout: '30s' })
   const change = vi.fn((count: number = 0) => count + 1)
   const code = runs === 1 ? 'bad-request' : 'forbidden'
-  await expect(db.bucket<number>('b').update(key, change, { keepTtl: true })).rejects.toMatchObject({ code })
+  await expect(db.bucket<number>('b').update('k', change, { keepTtl: true })).rejects.toMatchObject({ code })
   expect(change).toHaveBeenCalledTimes(runs)
 })

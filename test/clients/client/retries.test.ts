@@ -160,13 +160,12 @@ describe('retries', () => {
     expect(node.received).toHaveLength(2)
   })
 
-  test('the calls of one tick become single requests if the node has no batch route', async () => {
+  test('the calls of one tick become single requests if a proxy passes no batches', async () => {
     const node = await stubNode(({ path }) =>
       path === '/v1/batch' ? problem(404, 'unknown-route') : success(200, 'c1', path.at(-1)),
     )
     const bucket = bucketAt(node)
     expect(await bucket.getMany(['x', 'y'])).toEqual(['x', 'y'])
-    expect(await bucket.getMany(['y', 'z'])).toEqual(['y', 'z'])
     expect(node.received.filter(({ path }) => path === '/v1/batch')).toHaveLength(1)
   })
 

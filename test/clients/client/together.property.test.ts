@@ -183,14 +183,7 @@ describe('together equals alone', () => {
     expect(await compare(transaction)).toBeGreaterThan(2)
   })
 
-  const PASSED = refusal(400, 'bad-request', 'the expiry must be in the future')
-
-  test.for([
-    { callers: 1, node: 'this release' },
-    { callers: 6, node: 'this release' },
-    { callers: 1, node: 'release 0.6.0' },
-    { callers: 6, node: 'release 0.6.0' },
-  ])('for $callers calls whose commit is repeated to $node after a kept expiry', async ({ callers, node }) => {
+  test.for([1, 6])('for %i calls whose commit is repeated after a kept expiry', async (callers) => {
     let wasRepeated = false
     const { clock, direct, proxied } = await start(async (forward, ops) => {
       const first = await forward()
@@ -198,7 +191,7 @@ describe('together equals alone', () => {
       if (wasRepeated || first.status !== 200 || members < Math.min(callers, 2)) return first
       wasRepeated = true
       clock.nowMs += 1000
-      return node === 'this release' ? forward() : PASSED
+      return forward()
     })
     await direct.bucket('b').set('session', 0, { ttl: '1s' })
     const pay = async (tx: Transaction<number>): Promise<void> => {
@@ -324,13 +317,12 @@ function times<T>(length: number, make: (at: number) => T): T[] {
 }
 
 /** Returns once the client knows what the node can combine. `sent` has the writes from then on. */
-async function startBusy(opener: Opener, hasOlderMember = false) {
+async function startBusy(opener: Opener) {
   const proxy = { deliver: DELIVERIES.once as Delivery, sent: [] as Parameters<Delivery>[1][number][] }
-  const { node, direct, proxied } = await start((forward, ops) => {
+  const { direct, proxied } = await start((forward, ops) => {
     proxy.sent.push(...ops)
     return proxy.deliver(forward, ops)
   })
-  if (hasOlderMember) Object.assign(node, { knownMembersWithout: () => ['older'] })
   await direct[opener](opener)
   const together = proxied.bucket<unknown>(opener)
   await together.get('k')
@@ -502,15 +494,12 @@ describe('calls on a busy key', () => {
       expect(await alone.delete('k', { context: altered }).catch(codeOf)).toBe('bad-context')
   })
 
-  test.for([
-    { why: 'a member is older', size: 1, writes: 5 },
-    { why: 'they add many elements', size: 128, writes: 3 },
-  ])('each get an exact context if $why', async ({ why, size, writes }) => {
-    const { proxy, together, alone } = await startBusy('sets', why === 'a member is older')
-    const lists = times(5, (call) => times(size, (at) => `${call}-${at}`))
+  test('each get an exact context if they add many elements', async () => {
+    const { proxy, together, alone } = await startBusy('sets')
+    const lists = times(5, (call) => times(128, (at) => `${call}-${at}`))
     const results = await Promise.all(lists.map((list) => together.add('k', list)))
     await alone.delete('k', { context: results[1]!.context! })
-    expect([await alone.get('k'), proxy.sent.length]).toEqual([lists.slice(2).flat().toSorted(), writes])
+    expect([await alone.get('k'), proxy.sent.length]).toEqual([lists.slice(2).flat().toSorted(), 3])
   })
 
   test('apply once if their answer is lost and the retry is refused', async () => {
@@ -532,16 +521,12 @@ describe('calls on a busy key', () => {
     expect(proxy.sent).toHaveLength(3)
   })
 
-  test.for([
-    { why: 'a member is older', answer: null },
-    { why: 'the node was rolled back', answer: refusal(422, 'unknown-property') },
-    { why: 'a proxy passes no batches', answer: refusal(404, 'unknown-route') },
-  ])('go one by one if $why', async ({ answer }) => {
-    const { proxy, together } = await startBusy('atomic', answer === null)
-    proxy.deliver = async (forward, [first]) => (answer && first?.combines ? answer : forward())
+  test('go one by one if a proxy passes no batches', async () => {
+    const { proxy, together } = await startBusy('atomic')
+    proxy.deliver = async (forward, [first]) => (first?.combines ? refusal(404, 'unknown-route') : forward())
     expect(await Promise.all(times(4, () => together.increment('k')))).toEqual([1, 2, 3, 4])
     expect(await Promise.all(times(4, () => together.increment('k')))).toEqual([5, 6, 7, 8])
-    expect(proxy.sent.filter(({ combines }) => combines).length).toBe(answer ? 1 : 0)
+    expect(proxy.sent.filter(({ combines }) => combines).length).toBe(1)
   })
 
   test('are refused by a node if their count is out of range', async () => {

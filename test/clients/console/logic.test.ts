@@ -35,17 +35,15 @@ const DOWN: Partial<Member> = { status: 'unreachable', reachableFrom: 'nowhere' 
 const C_IS_DOWN = finding('member-unreachable', 'c is unreachable.', 'Start it.', ['c'])
 
 function facts(members: Record<string, Partial<Member>>, vitals: Record<string, Partial<Vitals>> = {}): Facts {
-  const all = NAMES.map(
-    (name) => ({ name, status: 'alive', featureLevel: 1, version: '1', ...members[name] }) as Member,
-  )
+  const all = NAMES.map((name) => ({ name, status: 'alive', version: '1', ...members[name] }) as Member)
   return {
     node: 'a',
     dev: false,
     latencyBounds: [0.001, 0.01],
     cluster: { name: 'c', partitions: 1, members: all, change: null, replacements: [], findings: [] },
-    reports: all.map(({ name, status, featureLevel }) => ({
+    reports: all.map(({ name, status }) => ({
       name,
-      vitals: status === 'unreachable' || featureLevel === 0 ? null : { ...WELL, ...vitals[name] },
+      vitals: status === 'unreachable' ? null : { ...WELL, ...vitals[name] },
       progress: null,
     })),
     history: [],
@@ -157,20 +155,6 @@ test('advice is given once, and names the screen that has its buttons', () => {
     ['', undefined],
     ['', 'Playground'],
     ['', 'Members'],
-  ])
-})
-
-test('a node without findings shows its warnings whole, and is never called healthy', () => {
-  const shown = (given: Facts, warnings?: string[]): string[] =>
-    findingsOf({ ...given, cluster: { ...given.cluster, findings: undefined, warnings } as unknown as Cluster }).map(
-      ({ tone, what }) => `${tone}: ${what}`,
-    )
-  const older = 'info: a runs an older version, which does not judge the cluster’s health.'
-  expect(shown(facts({}))).toEqual([older])
-  expect(shown(facts({ b: DOWN, c: DOWN }), ['One. Two.'])).toEqual([
-    'bad: b and c are unreachable.',
-    'warn: One. Two.',
-    older,
   ])
 })
 

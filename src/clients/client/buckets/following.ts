@@ -132,8 +132,8 @@ export function followFeed(
       if (deleted === true || items.has(String(key))) continue
       // The key's siblings were too large for the page, so read them separately. The read must not be older than the
       // item.
-      const since = typeof context === 'string' ? { context } : { r: 'all' as const }
-      const found = await sendSingle(endpoint, { op: 'get', bucket, key: String(key), ...since }, timeoutMs, signal)
+      const get = { op: 'get', bucket, key: String(key), context: String(context) } as const
+      const found = await sendSingle(endpoint, get, timeoutMs, signal)
       if (!found.ok) return { ...found, message: withoutLowerQuorum(found.message) }
       if (found.values.length > 0) items.set(String(key), found)
     }

@@ -34,7 +34,7 @@ export const SETTINGS_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
   ['locks', { conflict: 'atomic', durability: 'durable', r: 'quorum', w: 'quorum', sloppy: false }],
 ])
 
-/** Converts the spellings of `quorate bucket` to those that every release reads. Nodes refuse what remains invalid. */
+/** Converts the spellings of `quorate bucket` to those of a node's answer, so that they can be compared. */
 export function canonicalSettings(given: unknown): Fields {
   if (!isRecord(given)) throw invalid(`the settings must be an object (got ${shown(given)})`)
   const entries = Object.entries(given).filter(([, value]) => value !== undefined)

@@ -104,22 +104,18 @@ export function atRevision(result: Success, offset: number): Success {
   return { ...result, revision, etag, version: etag, isDerived: true }
 }
 
-/**
- * Combines changes of a set or map. Each call gets a narrowed context, which excludes what later calls have added, so
- * additions are combined only if the nodes accept such contexts.
- */
+/** Combines changes of a set or map. Each call gets a narrowed context, which excludes what later calls have added. */
 async function combineChanges(session: Session, jobs: Iterable<QueuedJob>, mode: 'set' | 'map'): Promise<void> {
   const changes: ElementChange[] = []
   const addedByCall: (readonly string[])[] = []
   let verb: ElementChange['verb'] | undefined
   let addedCount = 0
   let bytes = 0
-  const parts = partsOf(jobs, ({ bucket, content }, job) => {
+  const parts = partsOf(jobs, ({ content }, job) => {
     const own = job.combinable?.change
     verb ??= own?.verb
     bytes += content?.bytes.length ?? 0
     if (own === undefined || own.verb !== verb || bytes > COMBINED_UPDATE_BYTES_MAX) return false
-    if (verb !== 'remove' && !session.settings.narrows(bucket)) return false
     const names = namesIn(own)
     const added = verb === 'remove' ? [] : names
     addedCount += added.length
@@ -232,7 +228,7 @@ export async function sendFor<R>(
   try {
     result = await send(carrier)
   } catch (error) {
-    if (isOutdated(error)) session.settings.noteCombiningRefused((parts[0] as Part).operation.bucket)
+    if (refusesCombining(error)) session.settings.noteCombiningRefused((parts[0] as Part).operation.bucket)
     else for (const { job } of parts) job.reject(error)
   }
   for (const { job } of parts) {
@@ -243,8 +239,8 @@ export async function sendFor<R>(
   return result
 }
 
-/** Whether the write was refused because the bucket or the nodes are not what the client last saw. */
-function isOutdated(error: unknown): boolean {
-  const codes = ['wrong-bucket-mode', 'upgrade-required', 'unknown-property']
+/** Whether the bucket's mode has changed, or a proxy has refused the batch that the write needs. */
+function refusesCombining(error: unknown): boolean {
+  const codes = ['wrong-bucket-mode', 'unexpected-response']
   return error instanceof QuorateError && error.outcome === 'not-applied' && codes.includes(error.code)
 }

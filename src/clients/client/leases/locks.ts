@@ -2,7 +2,7 @@
 // TTL; the revision of that write is the fencing token.
 //
 // A waiter watches the key, which costs no disk write, and tries to create it only once it is gone. After a watch has failed,
-// as it does on nodes of older releases, the waiter polls with reads for a while.
+// for example at a node that has too many watchers, the waiter polls with reads for a while.
 
 import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'

@@ -1,4 +1,4 @@
-// Carries out one operation as an HTTP request of its own. It works with every release of the server.
+// Carries out one operation as an HTTP request of its own.
 
 import { isUint8Array } from 'node:util/types'
 import { integerOf } from '../values/data-types.ts'
@@ -57,7 +57,7 @@ export const UNCHANGED: Failure = {
 
 const NEEDS_BATCH: Failure = {
   ok: false,
-  code: 'upgrade-required',
+  code: 'unexpected-response',
   message: 'it was combined with other calls, which needs a batch, and the batch was refused',
   outcome: 'not-applied',
   fault: 'request',
@@ -155,7 +155,6 @@ function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): 
   if (sloppy !== undefined) headers['quorate-sloppy'] = sloppy ? '?1' : '?0'
   if (operation.expectConflict !== undefined) headers['quorate-expect-conflict'] = operation.expectConflict
   const ttlMs = ttlMsOf(operation, endpoint)
-  // Seconds without a unit are the one spelling that every release reads.
   if (ttlMs !== undefined) headers['quorate-ttl'] = ttlMs === null ? 'none' : String(ttlMs / 1000)
   if (idempotencyKey !== undefined) headers['idempotency-key'] = `"${idempotencyKey.replace(/["\\]/g, '\\$&')}"`
   if (operation.retryAgeMs !== undefined) headers['quorate-retry-age'] = String(operation.retryAgeMs)

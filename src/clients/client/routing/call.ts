@@ -23,7 +23,7 @@ import { clearTimeout, clock, setTimeout } from '../time.ts'
 import { lacksToken, TOKEN_IS_LATE } from '../requests/token-source.ts'
 import type { Topology } from './topology.ts'
 
-/** Ends the message of a write that had no effect. The nodes of all releases use the same words. */
+/** Ends the message of a write that had no effect. The nodes use the same words. */
 export const NOTHING_WRITTEN = '; nothing was written'
 
 export interface CallSpec {

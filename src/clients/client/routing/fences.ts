@@ -146,8 +146,7 @@ export class FencedWrite {
     }
     // The attempt was stored, but has lost to a greater timestamp. Its retry need not wait for the rest of its fence.
     if (outcome === 'unknown') this.noteDoubt({ ...sent, untilMs: Math.min(sent.untilMs, nowMs), endsAt: now })
-    // Release 0.9.0 never says `keyAhead`, but an attempt that is refused before its fence has ended was not late.
-    this.#isKeyAhead ||= keyAhead === true || nowMs < sent.untilMs
+    this.#isKeyAhead ||= keyAhead === true
     if (this.#isKeyAhead) return
     this.#refusals++
     this.#fences.setTime(nowMs, now)

@@ -20,9 +20,9 @@ export interface BucketFacts {
   readonly settings: { readonly n: number; readonly isAtomic: boolean; readonly keepsVersions: boolean } | undefined
   /** The mode that writes expect. */
   readonly mode: Mode | undefined
-  /** The bucket's generation, if all members check it. */
+  /** The bucket's generation, once a lookup has shown it. */
   hedgeGeneration?: number | undefined
-  /** Whether all members take fences. */
+  /** Whether a lookup has shown the nodes' time, and no node has refused fences in this bucket since. */
   hasFences?: boolean | undefined
 }
 
@@ -133,15 +133,13 @@ export class WriteGuard {
       facts.hedgeGeneration = generation
       return true
     }
-    if (this.fenced !== null && (isRefused || isUnknownOption(failure, 'quorate-fence', 'fence'))) {
+    if (this.fenced !== null && isRefused) {
       facts.hasFences = false
       this.fenced = null
       return true
     }
-    if (!this.mayBeAbandoned) return false
-    if (isUnknownOption(failure, 'quorate-hedge-generation', 'hedgeGeneration')) facts.hedgeGeneration = undefined
-    else if (!isRefused && code !== 'retry-too-old') return false
-    else if (typeof generation === 'number') facts.hedgeGeneration = generation
+    if (!this.mayBeAbandoned || (!isRefused && code !== 'retry-too-old')) return false
+    if (typeof generation === 'number') facts.hedgeGeneration = generation
     else this.#noteBusy(now)
     this.#isHedgeRefused = true
     return true
@@ -160,11 +158,6 @@ export class WriteGuard {
     this.#operation.idempotencyKey = undefined
     this.#operation.retryAgeMs = undefined
   }
-}
-
-/** Whether the node does not know the option, as after it has been rolled back. */
-function isUnknownOption({ problem = {} }: Failure, header: string, field: string): boolean {
-  return problem['header'] === header || String(problem['properties']).includes(field)
 }
 
 const NOT_REPEATABLE: Failure = {

@@ -37,10 +37,8 @@ interface Cached extends BucketFacts {
   settings: KnownSettings | undefined
   mode: Mode | undefined
   lookUpAt: number
-  /** The header `Quorate-Combines`, or null without it. Undefined until a lookup begins. */
+  /** The size limit in the header `Quorate-Combines`. Undefined until a lookup begins, and null until one succeeds. */
   combines?: number | null
-  /** Whether the last lookup had the header `Quorate-Narrows`. */
-  narrows?: boolean
   /** The first lookup, while it is in progress. */
   first: Promise<void> | null
 }
@@ -78,11 +76,6 @@ export class SettingsCache {
     const cached = this.#buckets.get(bucket)
     if (cached !== undefined && cached.combines === undefined) void this.#lookUp(bucket, cached)
     return cached?.combines ?? null
-  }
-
-  /** Whether all members accept a narrowed context. */
-  narrows(bucket: string): boolean {
-    return this.combinedValueBytesMax(bucket) !== null && this.#buckets.get(bucket)?.narrows === true
   }
 
   factsOf(bucket: string): BucketFacts | undefined {
@@ -169,14 +162,13 @@ export class SettingsCache {
     const reply = await topology.lookUp(endpoint, bucketPath(bucket), LOOKUP_TIMEOUT_MS)
     if (!reply.ok) return null
     cached.combines = Number(reply.headers['quorate-combines']) || null
-    cached.narrows = 'quorate-narrows' in reply.headers
     this.#storeHedging(cached, reply.headers)
     return reply.json
   }
 
   #storeHedging(cached: Cached, headers: JsonReply['headers']): void {
     const generation = Number(headers['quorate-generation'])
-    cached.hedgeGeneration = 'quorate-hedges' in headers && generation >= 0 ? generation : undefined
+    cached.hedgeGeneration = generation >= 0 ? generation : undefined
     const nodeMs = Number(headers['quorate-fences'])
     cached.hasFences = nodeMs > 0
     if (cached.hasFences) this.#topology.fences.setTime(nodeMs, clock.now())

@@ -1,5 +1,5 @@
-// Creates a bucket or changes its settings. Only changed settings are sent, so that the others keep their exact values
-// and a cluster in the middle of an upgrade accepts the request. The node validates them.
+// Creates a bucket or changes its settings. Only changed settings are sent, so that the others keep their exact values.
+// The node validates them.
 
 import { useState } from 'preact/hooks'
 import { ApiError, request, segment } from '../api/http.ts'

@@ -55,7 +55,6 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
   // A running member can hand off its data, so its removal is never forced.
   const mayForce = needsForce && !isRunning
   const isConfirmed = !isRemoval || (confirmation === name && (!needsForce || (mayForce && isForced)))
-  // A node of a release up to 0.9.0 does not report room.
   const lacksRoom = plan.value?.lacksRoom ?? []
   const needsRoom = (kind === 'leave' || kind === 'weight') && lacksRoom.length > 0
   const isReady = Boolean(plan.value) && typed === planned && isConfirmed && (!needsRoom || isForced) && !action.isBusy

@@ -34,9 +34,7 @@ export interface Step {
 export async function prepare(): Promise<Walk> {
   const { unreached } = await readLinks()
   if (unreached.length > 0)
-    throw new Error(
-      `The walk needs every member, but ${subject(unreached, 'is', 'are')} down, not in dev mode or of an older version.`,
-    )
+    throw new Error(`The walk needs every member, but ${subject(unreached, 'is', 'are')} down or not in dev mode.`)
   const { conflict } = await request<Settings>(`v1/buckets/${BUCKET}`)
   if (conflict !== 'siblings')
     throw new Error(

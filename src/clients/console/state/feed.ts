@@ -76,7 +76,6 @@ export function useFeed(identity: Identity): Loaded<Polled> {
 
 /** Adds what the earlier polls have shown to the latest overview. */
 function continued(last: Polled | null, overview: Overview): Omit<Polled, 'askedAtMs' | 'ring' | 'isMonitored'> {
-  // A node that was rolled back after it served this page reports no events.
   const { node, cluster, reports, events } = overview
   const nowMs = Date.now()
   const others = onHostOf(cluster.members, node).filter(({ name }) => name !== node)
@@ -91,7 +90,7 @@ function continued(last: Polled | null, overview: Overview): Omit<Polled, 'asked
     node: isShared && others[0] ? hostOf(others[0]) : node,
     isShared,
     servers: [node, ...earlier.filter(({ status }) => status !== 'unreachable').map(({ name }) => name)],
-    events: merged(last?.events ?? [], node, events ?? []),
+    events: merged(last?.events ?? [], node, events),
     history: extended(last?.history ?? [], last, overview, nowMs),
     historyByMember: new Map(historyByMember),
   }
