@@ -23,7 +23,7 @@ import { hasKey, isMarked, ItemError, toRecord } from './input/to-record.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
 
 const FULL_VERSION = 1
-/** Releases up to 0.7.0 refuse this version, so they cannot mistake a differential backup for a full one. */
+/** A version of its own keeps a reader from mistaking a differential backup for a full one. */
 const DIFFERENTIAL_VERSION = 2
 
 /** Gets the fraction of a file that has been read. */
@@ -50,7 +50,7 @@ export interface BackupHeader {
   readonly buckets: readonly BucketEntry[]
   /**
    * An upper bound on the revisions of atomic keys at `startedAt` and in the snapshot. Absent without atomic buckets,
-   * and if the node that was asked is older than 0.3.0.
+   * and in a backup of a cluster before release 0.3.0.
    */
   readonly revisionFloor?: number
   /** The backup was read without a quorum, so `startedAt` promises nothing. */
@@ -144,8 +144,7 @@ const CAVEATS_TAIL = Buffer.from('00010000ffff0000000000000000', 'hex')
 const CAVEATS_BYTES = CAVEATS_HEAD.length + CAVEATS_JSON_BYTES + CAVEATS_TAIL.length
 
 /**
- * An empty gzip member of a fixed size, with the caveats as its comment. It goes before the trailer. A line of JSON
- * would make releases up to 0.4.0 refuse the file, and such a release may be the only one at hand for a restore.
+ * An empty gzip member of a fixed size, with the caveats as its comment. It goes before the trailer.
  */
 export function caveatsMember({ leftSnapshot, mayLackKeys, ...others }: Caveats): Buffer {
   const json = JSON.stringify({

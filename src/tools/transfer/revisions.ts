@@ -1,9 +1,8 @@
 // Keeps the revisions of atomic keys from falling when a backup is restored into another cluster. New revisions there
 // start from the clock, and those of the source cluster may be ahead of the clock.
 
-import { expectJson, jsonBody } from '../command/answers.ts'
+import { expectJson } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
-import { jsonObject, numberAt } from '../command/json-object.ts'
 import { CLOCK_BALLOT_MAX } from '../../core/atomic/paxos.ts'
 import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
 import type { BackupHeader } from './backup-format.ts'
@@ -12,9 +11,8 @@ import type { Warn } from './environment.ts'
 
 const PATH = '/v1/revision-floor'
 
-/** Null if the node is too old to say. */
-export async function revisionFloorOf(connection: Connection): Promise<number | null> {
-  return numberAt(jsonObject(jsonBody(await connection.ask({ method: 'GET', path: PATH }))), 'floor')
+export async function revisionFloorOf(connection: Connection): Promise<number> {
+  return Number(expectJson(await connection.ask({ method: 'GET', path: PATH }), 'floor').get('floor'))
 }
 
 export async function raiseRevisions(connection: Connection, header: BackupHeader, warn: Warn): Promise<void> {

@@ -282,10 +282,10 @@ test.each([[[]], [['--json']]])('status --wait %j lists only the members after t
 test.each([[[]], [['--wait']]])('status %j prints each finding once on stderr, and succeeds', async (flags) => {
   const findings = [
     { code: 'no-quorum', severity: 'critical', message: 'Bad\u001b.', advice: 'Act.', members: [] },
-    { code: 'older-member-warning', severity: 'warning', message: 'Old.', advice: '', members: [] },
+    { code: 'doubtful-setting', severity: 'warning', message: 'Odd.', advice: '', members: [] },
     { code: 'change-running', severity: 'info', message: 'd is joining.', advice: 'Wait.', members: ['d'] },
   ]
-  const warnings = ['Bad\u001b. Act.', 'Old.']
+  const warnings = ['Bad\u001b. Act.', 'Odd.']
   const views = [{ ...settled, change, warnings }]
   node = await fakeNode(({ url }) => ({
     status: 200,
@@ -296,7 +296,7 @@ test.each([[[]], [['--wait']]])('status %j prints each finding once on stderr, a
     0,
     [
       saying(/^critical: Bad\\\w+\. Act\. \[no-quorum]$/),
-      'warning: Old. [older-member-warning]',
+      'warning: Odd. [doubtful-setting]',
       'info: d is joining. Wait. [change-running]',
     ],
   ])
@@ -442,11 +442,8 @@ describe('a change that does not fit', () => {
     expect([(await run(line)).status, sent()]).toEqual([0, bodies])
   })
 
-  test.for([
-    ['the node at --url', [{ lacksRoom }]],
-    ['a leaving member, if the node at --url is too old', [{}, { lacksRoom }]],
-  ] as const)('no leave is sent if %s finds no room for all of them', async ([, plans]) => {
-    const sent = await serve([...plans])
+  test('no leave is sent if there is no room for all of them', async () => {
+    const sent = await serve([{ lacksRoom }])
     const { status, stdout, stderr } = await run('leave a b --json')
     expect([status, sent()]).toEqual([1, []])
     expect(JSON.parse(stdout)).toMatchObject({ status: 409, code: 'no-room', members: ['c'], lacksRoom })

@@ -3,6 +3,7 @@
 import { createServer, type IncomingMessage } from 'node:http'
 import { PassThrough, Writable } from 'node:stream'
 import { expect } from 'vitest'
+import { PAGE_OF_LINES_TYPE } from '../../../src/support/export-record.ts'
 import { run } from '../../../src/tools/cli/program.ts'
 
 export interface Seen {
@@ -38,7 +39,32 @@ export function fakeNode(answer: (request: Seen, count: number) => Reply): Promi
   })
 }
 
-/** A one-node cluster without batches, as the transfer commands see it. `answer` gets the requests on keys. */
+interface FakePage {
+  readonly keys: readonly string[]
+  readonly cursor?: string | null
+  readonly more?: boolean
+  readonly resyncing?: boolean
+  readonly mayLackKeys?: boolean
+}
+
+/**
+ * A page of a listing with `lines=true`, in a ring of one partition. `textOf` gives the value in a key's line. Without
+ * it, the page leaves every key to be read.
+ */
+export function pageOfLines({ keys, ...fields }: FakePage, textOf?: (key: string) => string): Reply {
+  const lines = textOf ? keys.map((key) => ({ key, text: textOf(key), contentType: 'text/plain' })) : []
+  const unread = textOf ? [] : keys.map((key) => ({ key, after: 0 }))
+  const counts = { partition: fields.more ? 0 : 1, partitions: 1, lines: lines.length, values: lines.length }
+  const body = [{ ...fields, ...counts, unread }, ...lines].map((line) => `${JSON.stringify(line)}\n`).join('')
+  return { status: 200, headers: { 'content-type': PAGE_OF_LINES_TYPE }, body }
+}
+
+/** A page of a listing, in the form that the request asks for. */
+export function listing({ url }: Seen, page: FakePage): Reply {
+  return url.includes('lines=true') ? pageOfLines(page) : { status: 200, body: page }
+}
+
+/** A one-node cluster behind a proxy that passes no batches. `answer` gets the requests on keys. */
 export function fakeCluster(answer: (request: Seen) => Reply): Promise<FakeNode> {
   return fakeNode((request) => {
     const { url } = request

@@ -3,7 +3,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { fakeNode, runCli, saying } from './fake-node.ts'
 
-const stats = (scrubsRequested: number, scrubsFinished?: number, more = {}, node = 'a') => ({
+const stats = (scrubsRequested: number, scrubsFinished: number, more = {}, node = 'a') => ({
   node,
   storage: { values: { onDisk: 9, scrubsRequested, scrubsFinished, ...more } },
 })
@@ -15,7 +15,6 @@ test.each([
   ['the node restarts', [stats(0, 0), stats(1, 0), stats(0, 0)], 1, 'has restarted'],
   ['the node restarts with an empty disk', [stats(0, 0), stats(0, 0, { onDisk: 0 })], 1, 'has restarted'],
   ['another member answers', [stats(0, 0), stats(1, 1, {}, 'a.p2')], 1, 'several members'],
-  ['the node is of an earlier release', [stats(0)], 1, 'upgrade it'],
 ])('the wait ends correctly when %s', async (_name, readings, status, message) => {
   const left = [...readings]
   const node = await fakeNode(({ url }) => ({ status: 200, body: url === '/v1/stats' ? left.shift()! : { rounds: 1 } }))

@@ -11,7 +11,16 @@ import { keyHash } from '../../../src/core/ring/key-hash.ts'
 import { BackupFile } from '../../../src/tools/transfer/backup-format.ts'
 import { checkOrder } from '../../../src/tools/transfer/differential/base.ts'
 import { mergedText } from '../../../src/tools/transfer/differential/merge.ts'
-import { fakeNode, type FakeNode, problem, type Reply, runCli, saying, type Seen } from '../cli/fake-node.ts'
+import {
+  fakeNode,
+  type FakeNode,
+  pageOfLines,
+  problem,
+  type Reply,
+  runCli,
+  saying,
+  type Seen,
+} from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 import { type Extras, writeBackup } from './backups.ts'
 import { runPiped } from './piped.ts'
@@ -52,10 +61,13 @@ function pageOf(query: URLSearchParams): Reply {
     more: to < KEYS.length,
     cursor: to < KEYS.length ? String(to) : null,
     mayLackKeys: held.includes('#'),
-    ...(query.has('snapshot') && { items, snapshot: true }),
-    ...(query.has('salvage') && { items, partial: held.slice(from, to).includes('?') }),
   }
-  return override(from, query.get('snapshot')) ?? { status: 200, body }
+  const replaced = override(from, query.get('snapshot'))
+  if (replaced !== undefined) return replaced
+  if (query.has('snapshot')) return pageOfLines(body, (key) => held.charAt(KEYS.indexOf(key)))
+  if (query.has('lines')) return pageOfLines(body)
+  const salvaged = query.has('salvage') && { items, partial: held.slice(from, to).includes('?') }
+  return { status: 200, body: { ...body, ...salvaged } }
 }
 
 function answer({ url }: Seen): Reply {
@@ -73,7 +85,7 @@ function answer({ url }: Seen): Reply {
   const isHidden = /^[?#]+$/.test(held)
   const buckets = isHidden ? [] : [{ name: 'b', configured: false, settings }]
   const losses = held.includes('#') ? [{ cause: 'damage' }] : []
-  const cluster = { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], losses, buckets, more: false }
+  const cluster = { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], losses, buckets, more: false, floor: 1 }
   return { status: 200, body: { ...cluster, ...settings, partial: isHidden && held.includes('?') } }
 }
 

@@ -4,7 +4,7 @@ import { lstatSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { fakeCluster, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
+import { fakeCluster, listing, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 import { servedNode } from './served-node.ts'
 
@@ -139,9 +139,9 @@ describe.each([
 
   test('that lacks a lost key keeps the earlier file', async () => {
     let isLost = false
-    const node = await fakeCluster(({ url: path }) => {
-      if (!path.includes('x/')) return { status: 200, body: { keys: ['j', 'k'] } }
-      return isLost && path.includes('x/k') ? problem(500, 'value-lost') : { status: 200, body: 'v' }
+    const node = await fakeCluster((request) => {
+      if (!request.url.includes('x/')) return listing(request, { keys: ['j', 'k'] })
+      return isLost && request.url.includes('x/k') ? problem(500, 'value-lost') : { status: 200, body: 'v' }
     })
     onTestFinished(() => node.close())
     url = node.url
@@ -201,7 +201,7 @@ test('an empty export keeps a file of another kind', async () => {
 })
 
 test('a kept backup of another cluster is not replaced by the next one', async () => {
-  const other = await fakeCluster(() => ({ status: 200, body: { keys: [] } }))
+  const other = await fakeCluster((request) => listing(request, { keys: [] }))
   onTestFinished(() => other.close())
   const good = await save('backup')
   for (let round = 0; round < 2; round++) {

@@ -1,14 +1,14 @@
-// Compares an export of the lines that nodes send with one that reads every key, as it does from an older node.
+// Compares an export of the lines that nodes send with the result of reading every key.
 
 import { readFileSync, writeFileSync } from 'node:fs'
-import { createServer, request } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { once } from 'node:events'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { afterAll, expect, test } from 'vitest'
 import { createHttpServer } from '../../../src/server/http/server.ts'
+import { lineOf } from '../../../src/support/export-record.ts'
 import { LINE_VALUE_BYTES_MAX } from '../../../src/support/protocol/listing-messages.ts'
+import { listPage, PAGE_KEYS_MAX, readKeys } from '../../../src/tools/transfer/bucket-reader.ts'
+import { Connection } from '../../../src/tools/transfer/connection.ts'
 import { startCluster } from '../../server/http/in-memory-node.ts'
 import { configure } from '../../system/integration/stored-values.ts'
 import { runCli } from '../cli/fake-node.ts'
@@ -19,20 +19,15 @@ const server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger
 afterAll(() => server.close(0))
 const url = server.address
 
-let ignoredRequests = 0
-const olderNode = createServer((incoming, outgoing) => {
-  const target = new URL(incoming.url!, url)
-  if (target.searchParams.has('lines')) ignoredRequests++
-  target.searchParams.delete('lines')
-  const { method, headers } = incoming
-  const forwarded = request(target, { method, headers }, (answer) =>
-    answer.pipe(outgoing.writeHead(answer.statusCode!, answer.headers)),
-  )
-  incoming.pipe(forwarded.on('error', () => outgoing.destroy()))
-}).listen(0, '127.0.0.1')
-await once(olderNode, 'listening')
-afterAll(() => olderNode.close().closeAllConnections())
-const olderUrl = `http://127.0.0.1:${(olderNode.address() as AddressInfo).port}`
+/** The summary and the text of an export, from a quorum read of each key. */
+async function readEachKey(bucket: string): Promise<{ keys: number; values: number; lines: string[] }> {
+  await using connection = await Connection.open([url], {}, 0, expect.unreachable)
+  const options = { bucket, prefix: '', levels: ['quorum'], cursor: null } as const
+  const { keys } = await listPage(connection, options, PAGE_KEYS_MAX)
+  const records = (await Array.fromAsync(readKeys(connection, keys, options))).flatMap((group) => group.records)
+  const values = records.flatMap((record) => record.values).length
+  return { keys: records.length, values, lines: records.map(lineOf).join('').split('\n') }
+}
 
 const TOMORROW = new Date(Date.now() + 86_400_000).toISOString()
 const text = fc.string({ unit: 'binary' })
@@ -74,7 +69,7 @@ const MODES: [string, string[], fc.Arbitrary<object>][] = [
 let buckets = 0
 
 test.for(MODES)(
-  'both exports of a %s bucket are the same bytes %j',
+  'the export of a %s bucket has the same bytes as its keys %j',
   { timeout: 180_000 },
   async ([conflict, flags, value]) => {
     const file = join(scratchDirectory(), 'keys.jsonl')
@@ -84,17 +79,12 @@ test.for(MODES)(
       writeFileSync(file, values.map((fields, i) => `${JSON.stringify({ key: `"é${i}`, ...fields })}\n`).join(''))
       const imported = await runCli(['import', file, '--bucket', bucket, '--url', url])
       expect(imported.status, imported.stderr).toBe(0)
-      const exportFrom = async (origin: string) => {
-        const ran = await runCli(['export', file, '--bucket', bucket, '--url', origin, '--json', ...flags])
-        expect(ran.status, ran.stderr).toBe(0)
-        const summary = JSON.parse(ran.stdout) as { keys: number; values: number }
-        return { keys: summary.keys, values: summary.values, lines: readFileSync(file, 'utf8').split('\n') }
-      }
-      const short = await exportFrom(url)
-      ignoredRequests = 0
-      expect(short).toEqual(await exportFrom(olderUrl))
-      expect(ignoredRequests).toBeGreaterThan(0)
-      expect(short.keys).toBe(values.length)
+      const ran = await runCli(['export', file, '--bucket', bucket, '--url', url, '--json', ...flags])
+      expect(ran.status, ran.stderr).toBe(0)
+      const { lines, ...counts } = await readEachKey(bucket)
+      expect(readFileSync(file, 'utf8').split('\n')).toEqual(lines)
+      expect(JSON.parse(ran.stdout)).toMatchObject(counts)
+      expect(counts.keys).toBe(values.length)
     })
     await fc.assert(property, { numRuns: 2, endOnFailure: true })
   },

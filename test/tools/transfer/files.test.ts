@@ -9,7 +9,7 @@ import { gunzipSync } from 'node:zlib'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { BackupFile, bucketLine, compress, headerLine, trailer } from '../../../src/tools/transfer/backup-format.ts'
 import { BrokenInput } from '../../../src/tools/transfer/input/item.ts'
-import { fakeCluster, fakeNode, type FakeNode, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
+import { fakeCluster, fakeNode, type FakeNode, listing, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 
 const PAGES = 5
@@ -20,13 +20,14 @@ let node: FakeNode
 let failing: string | null
 beforeEach(async () => {
   failing = null
-  node = await fakeCluster(({ url }) => {
+  node = await fakeCluster((request) => {
+    const { url } = request
     if (failing !== null && url.includes(failing)) return problem(503, 'quorum-not-met')
     const { pathname, searchParams } = new URL(url, 'http://node')
     if (pathname.split('/').length === 5)
       return { status: 200, headers: { 'content-type': 'text/plain' }, body: pathname }
     const page = Number(searchParams.get('cursor'))
-    return { status: 200, body: { keys: KEYS[page], cursor: String(page + 1), more: page + 1 < PAGES } }
+    return listing(request, { keys: KEYS[page] ?? [], cursor: String(page + 1), more: page + 1 < PAGES })
   })
 })
 afterEach(() => node.close())
@@ -97,7 +98,7 @@ test.each([
   if (command === 'export') return
   expect(await cli(`restore --verify --json ${file}`)).toMatchObject(salvaged)
   expect((await cli(`restore --verify ${file}`)).stdout).toContain('10 keys in 1 bucket, salvaged at')
-  // Earlier releases refuse a line that is neither a record nor the start of a bucket.
+  // The caveats add no line to the text.
   expect(
     String(gunzipSync(readFileSync(file)))
       .trim()

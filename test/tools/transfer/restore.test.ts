@@ -16,6 +16,7 @@ import { runRestore } from '../../../src/tools/transfer/restore.ts'
 import { configure, keyUrl, send, storedTexts } from '../../system/integration/stored-values.ts'
 import {
   fakeCluster,
+  listing,
   problem,
   type Ran,
   type Reply,
@@ -329,7 +330,7 @@ test.each([
 })
 
 test('a backup whose listing relies on a resyncing replica is incomplete', async () => {
-  const fake = await fakeCluster(() => ({ status: 200, body: { keys: [], resyncing: true } }))
+  const fake = await fakeCluster((request) => listing(request, { keys: [], resyncing: true }))
   onTestFinished(() => fake.close())
   const ran = await runCli(['backup', `${file}.new`, '--bucket', bucket, '--url', fake.url])
   expect(ran).toMatchObject({ status: 4, stderr: saying(/resyncing[^]*saved but incomplete/) })

@@ -2,7 +2,7 @@
 
 import { pack, unpack } from 'msgpackr'
 import { expect, onTestFinished, test } from 'vitest'
-import { fakeCluster, fakeNode, problem, type Reply, runCli, saying, type Seen } from '../cli/fake-node.ts'
+import { fakeCluster, fakeNode, pageOfLines, problem, type Reply, runCli, saying, type Seen } from '../cli/fake-node.ts'
 
 test.each<[string, Reply]>([
   ['one of its nodes has moved to TLS', problem(400, 'tls-required')],
@@ -11,7 +11,7 @@ test.each<[string, Reply]>([
 ])('an export reads a key again if %s', async (_, failure) => {
   const failures = [failure]
   const answer = ({ url }: Seen): Reply => {
-    if (!url.startsWith('/v1/kv/notes/')) return { status: 200, body: { keys: ['k'], more: false } }
+    if (!url.startsWith('/v1/kv/notes/')) return pageOfLines({ keys: ['k'] })
     return failures.pop() ?? { status: 200, headers: { 'content-type': 'text/plain' }, body: 'the value' }
   }
   const nodes = await Promise.all([fakeCluster(answer), fakeCluster(answer)])

@@ -15,7 +15,7 @@ export function unknownMember(cluster: JsonObject, name: string): CommandError {
 
 /** Whether the answering node has a working connection to the member. A node counts as connected to itself. */
 export function isConnected(member: JsonObject): boolean {
-  return textAt(member, 'status') !== 'unreachable' && (textAt(member, 'reachableFrom') ?? 'here') === 'here'
+  return textAt(member, 'status') !== 'unreachable' && textAt(member, 'reachableFrom') === 'here'
 }
 
 /** Whether any node reaches the member. */

@@ -34,7 +34,7 @@ export function askedIn(cluster: JsonObject): JsonObject | undefined {
 
 /** The URL at which to reach a member, and the name to accept in its certificate. `origin` is that of `--url`. */
 export function addressOf(member: JsonObject, flags: Pick<NodeFlags, 'tlsName'>, origin: string): Address {
-  const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
+  const url = textAt(member, 'clientUrl') ?? ''
   // Members advertise IP addresses, which a certificate for the cluster's name does not list.
   return { url, tlsName: flags.tlsName ?? new URL(origin).hostname }
 }

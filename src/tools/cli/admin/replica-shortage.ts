@@ -39,9 +39,9 @@ export async function warnAboutBucket(node: NodeClient, io: CommandIo, bucket: s
   if (members < n) warn(io, `the cluster has ${shortage(members, `bucket ${quote(bucket)} (n=${n})`)}`)
 }
 
-/** The settings of an entry in the bucket listing: either next to its name, or nested one level below. */
+/** The settings of an entry in the bucket listing. */
 export function settingsOf(bucket: JsonObject): JsonObject {
-  return bucket.has('n') ? bucket : jsonObject(bucket.get('settings'))
+  return jsonObject(bucket.get('settings'))
 }
 
 function shortage(members: number, buckets: string): string {

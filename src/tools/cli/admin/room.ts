@@ -5,8 +5,7 @@ import { PROBLEM_TYPE_PREFIX } from '../../../clients/client/transport/http.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
 import { escapeText } from '../../command/text.ts'
-import type { CommandIo } from '../terminal/command-io.ts'
-import { type NodeFlags, withNode } from '../connection/node-command.ts'
+import type { NodeClient } from '../connection/node-client.ts'
 
 export function shortagesOf(plan: JsonObject): Shortage[] {
   return objectsAt(plan, 'lacksRoom').map((one) => ({
@@ -16,29 +15,16 @@ export function shortagesOf(plan: JsonObject): Shortage[] {
   }))
 }
 
-/**
- * Throws if the members that stay have no room for the data of all those that leave. It asks `nodes` in turn, because
- * a node of a release up to 0.9.0 does not estimate room, and resolves with false if none of them does.
- */
-export async function checkRoomForLeaves(
-  nodes: readonly NodeFlags[],
-  io: CommandIo,
-  leave: readonly string[],
-): Promise<boolean> {
-  for (const flags of nodes) {
-    const { plan, isJson } = await withNode(flags, io, async (node) => ({
-      plan: await node.askJson('POST', '/v1/cluster/plan', 'members', { json: { leave } }).catch(ignoreRefusal),
-      isJson: node.isJson,
-    }))
-    if (!plan?.has('lacksRoom')) continue
-    const shortages = shortagesOf(plan)
-    if (shortages.length > 0) throw noRoom(shortages, isJson)
-    return true
-  }
-  return false
+/** Throws if the members that stay have no room for the data of all those that leave. Returns false without a plan. */
+export async function checkRoomForLeaves(node: NodeClient, leave: readonly string[]): Promise<boolean> {
+  const plan = await node.askJson('POST', '/v1/cluster/plan', 'members', { json: { leave } }).catch(ignoreRefusal)
+  if (plan === null) return false
+  const shortages = shortagesOf(plan)
+  if (shortages.length > 0) throw noRoom(shortages, node.isJson)
+  return true
 }
 
-/** A node that cannot plan is skipped. If the cause matters, the leave request reports it. */
+/** If the cause of a refused plan matters, the leave request reports it. */
 function ignoreRefusal(error: unknown): null {
   if (error instanceof CommandError) return null
   throw error

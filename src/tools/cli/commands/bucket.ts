@@ -157,7 +157,7 @@ async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promi
 }
 
 function nameOf(bucket: JsonObject): string | null {
-  return textAt(bucket, 'name') ?? textAt(bucket, 'bucket')
+  return textAt(bucket, 'name')
 }
 
 function showSettings(node: NodeClient, io: CommandIo, settings: JsonObject): Promise<void> {

@@ -285,18 +285,14 @@ function withMembers(
   })
 }
 
-/** Returns the names of the members that leave. Nodes of releases up to 0.9.0 refuse a request with `force`. */
+/** Returns the names of the members that leave. */
 async function requestLeave(context: Context, named: readonly string[], force: true | undefined): Promise<string[]> {
   const { command, node, io, cluster } = context
   const flags = nodeFlags(command)
   const members = locateMembers(cluster, flags, node.origin, named)
   if (members.length === 0) return leavingIn(await change(context, 'POST', LEAVE, force && { force }), cluster)
   const names = members.map(({ name }) => name)
-  const planners = [
-    flags,
-    ...members.filter(({ isDown }) => !isDown).map(({ url, tlsName }) => ({ ...flags, url, tlsName })),
-  ]
-  const doAllFit = !force && members.length > 1 && (await checkRoomForLeaves(planners, io, names))
+  const doAllFit = !force && members.length > 1 && (await checkRoomForLeaves(node, names))
   // The leave request must go to the leaving member itself. All are sent before the wait, so that they form one change.
   for (const { name, url, tlsName, isDown } of members) {
     await withNode({ ...flags, url, tlsName }, io, async (member) => {

@@ -29,5 +29,5 @@ async function showHotKeys(io: CommandIo, report: JsonObject): Promise<void> {
   else printStatus(io, 'no key was requested in the last few seconds, in the buckets that you may read')
   const unreported = textsAt(report, 'unreported')
   if (unreported.length > 0)
-    warn(io, `requests through these members are not counted (unreachable, or older): ${unreported.join(', ')}`)
+    warn(io, `requests through these members are not counted, because they did not answer: ${unreported.join(', ')}`)
 }

@@ -36,10 +36,7 @@ export interface SettingChange {
   readonly to: unknown
 }
 
-/**
- * The defaults, for the settings that a node omits: those that have their default value and that older nodes do not
- * know.
- */
+/** A node omits some settings while they have their default values. */
 const DEFAULTS: Settings = { ...DEFAULT_BUCKET }
 const FIXED: readonly string[] = FIXED_SETTINGS
 
