@@ -11,9 +11,7 @@ export const TRAFFIC_BOUNDS: readonly number[] = new LatencyRecorder().bounds
 
 /** A script can answer with any code, which counts as `other`. */
 const ERROR_CODES =
-  'ERR WRONGTYPE TRYAGAIN UNKNOWN OOM NOAUTH WRONGPASS NOPERM NOSCRIPT EXECABORT CROSSSLOT UPGRADE TOOLARGE other'.split(
-    ' ',
-  )
+  'ERR WRONGTYPE TRYAGAIN UNKNOWN OOM NOAUTH WRONGPASS NOPERM NOSCRIPT EXECABORT CROSSSLOT TOOLARGE other'.split(' ')
 
 /** What the Redis port has served. */
 export class RedisCounters {
