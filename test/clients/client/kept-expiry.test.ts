@@ -69,7 +69,7 @@ test('an update in doubt whose expiry then passes repeats its write instead of i
   const receipt = 'n=1, required=1, replied=1, hinted=0, durable=0, guarantee="linearizable", node="stub", ring=1'
   const expires = new Date(Date.now() + 500)
   const headers = { 'quorate-receipt': receipt, etag: '"1"', 'quorate-expires': expires.toISOString() }
-  const refusal = { status: 400, code: 'bad-request', detail: 'the expiry must be in the future' }
+  const refusal = { status: 400, code: 'bad-request', invalid: 'expiry' }
   const node = await stubNode(
     { status: 200, headers, body: 1 },
     'reset',

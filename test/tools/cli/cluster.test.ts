@@ -201,7 +201,7 @@ test('leave --wait fails if the node at --url goes down and is not the leaving m
     if (url === '/v1/transfers') setImmediate(() => void leaver.close())
     return { status: 200, body: method === 'GET' ? { ...settled, change } : plan }
   })
-  const members = [{ name: 'b', status: 'leaving', clientAddress: leaver.url.replace('http://', '') }]
+  const members = [{ name: 'b', status: 'leaving', clientUrl: leaver.url }]
   const asked = await fakeNode(({ url }) => {
     if (url === '/v1/transfers') setImmediate(() => void asked.close())
     return { status: 200, body: { ...settled, change, members } }
@@ -211,7 +211,7 @@ test('leave --wait fails if the node at --url goes down and is not the leaving m
 
 test("leave looks up the named member's address through the node at --url", async () => {
   const leaver = await fakeNode(() => ({ status: 200, body: plan }))
-  const members = [{ name: 'b', clientAddress: leaver.url.replace('http://', '') }]
+  const members = [{ name: 'b', clientUrl: leaver.url }]
   node = await fakeNode(() => ({ status: 200, body: { members } }))
   expect((await runCli(['cluster', 'leave', 'b', '--url', node.url])).status).toBe(0)
   expect(leaver.seen.map(({ method, url }) => `${method} ${url}`)).toEqual(['POST /v1/cluster/leave'])
@@ -381,7 +381,7 @@ test('a plan that would be refused names --force only for a member that is down'
 
 test('every change that leaves fewer members than the n of a bucket warns', async () => {
   let left = 2
-  const buckets = [2, 5].map((n) => ({ name: `of-${n}`, n }))
+  const buckets = [2, 5].map((n) => ({ name: `of-${n}`, settings: { n } }))
   node = await fakeNode(({ method, url }) => {
     const members = Array.from({ length: 6 }, (_, i) => ({ name: `m${i}`, before: 8, after: i < left ? 8 : 0 }))
     if (method !== 'GET') return { status: 200, body: { ...plan, replicationFactors: [2, 3, 5], members } }
@@ -418,7 +418,8 @@ describe('a change that does not fit', () => {
     const served: FakeNode = await fakeNode(({ method, url, body }) => {
       const members = ['a', 'b', 'c'].map((name) => ({ name, clientUrl: served.url }))
       if (method === 'GET') return { status: 200, body: { ...settled, id: 'x', members } }
-      if (url.endsWith('/plan')) return { status: 200, body: { ...plan, ...plans.shift() } }
+      if (url.endsWith('/plan'))
+        return plans.length > 0 ? { status: 200, body: { ...plan, ...plans.shift() } } : problem(503, 'not-ready')
       if (isCramped && !url.endsWith('/remove') && !body.includes('"force":true')) return problem(409, 'no-room')
       return { status: 200, body: { ...plan, lacksRoom: isCramped ? lacksRoom : [] } }
     })
@@ -472,7 +473,7 @@ describe('a change that does not fit', () => {
 
 test('a member that is down cannot leave, and the error points to remove', async () => {
   const gone = await fakeNode(() => ({ status: 200 }))
-  const members = [{ name: 'b', status: 'unreachable', clientAddress: gone.url.replace('http://', '') }]
+  const members = [{ name: 'b', status: 'unreachable', clientUrl: gone.url }]
   node = await fakeNode(() => ({ status: 200, body: { members } }))
   await gone.close()
   const { status, stderr } = await runCli(['cluster', 'leave', 'b', '--url', node.url])
@@ -489,7 +490,7 @@ test.for<[string, string[], (number | null)[][], number, RegExp]>([
   ['lists a peer as alive and syncs with none', ['alive'], [[60_000], [60_000]], 1, /nothing was repaired/],
 ])('repair tells what was compared when the node %s', async ([, statuses, rounds, status, message]) => {
   const left = [...rounds]
-  const members = ['self', ...statuses].map((one, i) => ({ name: `m${i}`, status: one }))
+  const members = ['self', ...statuses].map((one, i) => ({ name: `m${i}`, status: one, reachableFrom: 'here' }))
   node = await fakeNode(({ url }) => {
     if (url === '/v1/cluster') return { status: 200, body: { members } }
     const ages = left.shift() ?? []

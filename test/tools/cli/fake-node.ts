@@ -59,9 +59,11 @@ export function pageOfLines({ keys, ...fields }: FakePage, textOf?: (key: string
   return { status: 200, headers: { 'content-type': PAGE_OF_LINES_TYPE }, body }
 }
 
-/** A page of a listing, in the form that the request asks for. */
+/** A page of a listing, in the form that the request asks for. It has no values, so each key must be read. */
 export function listing({ url }: Seen, page: FakePage): Reply {
-  return url.includes('lines=true') ? pageOfLines(page) : { status: 200, body: page }
+  if (url.includes('lines=true')) return pageOfLines(page)
+  const items = page.keys.map((key) => ({ key }))
+  return { status: 200, body: { ...page, items, cursor: page.more ? page.cursor : null } }
 }
 
 /** A one-node cluster behind a proxy that passes no batches. `answer` gets the requests on keys. */

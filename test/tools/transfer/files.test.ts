@@ -112,8 +112,12 @@ test.each([
   [{ n: 3, w: 1, r: 'all' }, 'quorum', true],
   [{ n: 5, conflict: 'atomic' }, '2', false],
 ])('a backup of a bucket with %j and --r %s is salvaged: %s', async (settings, level, isSalvaged) => {
-  const cluster = { id: 'c', members: [], buckets: [], keys: [], floor: 1, preferenceList: [1, 2, 3, 4, 5] }
-  const five = await fakeNode(() => ({ status: 200, body: { ...cluster, ...settings } }))
+  const cluster = { id: 'c', members: [], buckets: [], floor: 1, preferenceList: [1, 2, 3, 4, 5] }
+  const five = await fakeNode((request) =>
+    request.url.startsWith('/v1/kv/')
+      ? listing(request, { keys: [] })
+      : { status: 200, body: { ...cluster, ...settings } },
+  )
   onTestFinished(() => five.close())
   const file = join(scratchDirectory(), 'out')
   const saved = await runCli(['backup', file, '--no-snapshot', '--bucket', 'x', '--r', level, '--url', five.url])
@@ -122,12 +126,12 @@ test.each([
 })
 
 test.each([
-  ['--r 1', { keys: [], items: [], partial: true }, 4, '"partial":true', 'no complete replica'],
+  ['--r 1', { keys: [], partial: true }, 4, '"partial":true', 'no complete replica'],
   ['--r quorum', { keys: ['k'] }, 1, '"lost":1', 'lacks 1 key'],
 ])('a backup with %s that lacks keys says so when it is verified', async (flags, page, status, field, warning) => {
   await node.close()
-  node = await fakeCluster(({ url }) =>
-    url.includes('x/k') ? problem(500, 'value-lost') : { status: 200, body: page },
+  node = await fakeCluster((request) =>
+    request.url.includes('x/k') ? problem(500, 'value-lost') : listing(request, page),
   )
   const file = join(scratchDirectory(), 'out')
   expect(await cli(`backup --bucket x ${file} --json ${flags}`)).toMatchObject({ status, stdout: saying(field) })
