@@ -101,9 +101,13 @@ describe('encodings', () => {
     ['utf-16le', (text: string) => Buffer.from(text, 'utf16le')],
     ['utf-16be', (text: string) => Buffer.from(text, 'utf16le').swap16()],
   ])('%s without a byte order mark needs --encoding', async (encoding, save) => {
-    for (const text of [TABLE, LINES, '名前,key\n太郎,a\n'])
+    for (const text of [TABLE, LINES, '名前,key\n太郎,a\n', 'ключ\nимя\n'])
       expect(await read(save(text))).toMatchObject({ items: [], error: matching(/byte order mark.*--encoding/)[0] })
     expect((await read(save(TABLE), { encoding })).items).toEqual(ROWS)
+  })
+
+  test('a cell of UTF-8 may be padded with zero bytes', async () => {
+    expect((await read('key,name\na,Al\0\0\n')).items).toEqual(['a={"key":"a","name":"Al\\u0000\\u0000"}'])
   })
 
   test('bytes that are invalid in the given encoding are not replaced', async () => {

@@ -24,7 +24,8 @@ const OTHER_FORMATS: readonly (readonly [RegExp, string])[] = [
 const NEVER_IN_UTF8 = Buffer.of(0xff)
 const HEAD_BYTES = 4
 const RDB_HEAD_BYTES = 10
-/** UTF-16 has a zero byte in every delimiter and line break, so this many bytes reveal it. */
+/** A zero byte in the first line, or on both sides of a character. A cell of UTF-8 may be padded with zero bytes. */
+const ZEROS_OF_UTF16 = /^[^\r\n]*[\r\n]?\0|\0[^\0]\0/
 const TEXT_HEAD_BYTES = 64
 
 /** `encoding` is a name that `TextDecoder` knows. A byte order mark overrides it. */
@@ -42,7 +43,7 @@ export async function* toUtf8(
   if (marked !== null && encoding !== undefined && marked.slice(0, 6) !== encoding.slice(0, 6))
     notify(`the input starts with the byte order mark of ${marked}, so --encoding ${encoding} is ignored`)
   if (marked !== null) window.consume(marked === 'utf-8' ? 3 : 2)
-  else if (encoding === undefined && window.bytes.subarray(0, TEXT_HEAD_BYTES).includes(0))
+  else if (encoding === undefined && ZEROS_OF_UTF16.test(window.bytes.toString('latin1', 0, TEXT_HEAD_BYTES)))
     throw needsOption(
       'the input has zero bytes, so it may be UTF-16 without a byte order mark; name its encoding, as in --encoding utf-16le',
     )
