@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import type { BucketSettings } from '../../../../../src/core/membership/bucket-settings.ts'
 import type { BucketOutcome } from '../../../../../src/server/node/api.ts'
-import { configure, nodeOf, Scenario } from '../scenario.ts'
+import { nodeOf, Scenario } from '../scenario.ts'
 
 test('a write through a node with outdated settings must meet the new W', async () => {
   const scenario = await Scenario.begin({ bucket: { sloppy: false, r: 'all', w: 'one' } })

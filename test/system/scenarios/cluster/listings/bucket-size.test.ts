@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import type { BucketSize } from '../../../../../src/support/schemas/status.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
-import { configure, nodeOf, Scenario } from '../scenario.ts'
+import { nodeOf, Scenario } from '../scenario.ts'
 
 const sizeOf = ({ cluster }: Scenario, through: Host, bucket = 'kitchen'): Promise<BucketSize> =>
   cluster.time.runToCompletion(nodeOf(through).status.bucketSize(bucket))

@@ -7,7 +7,7 @@ import type { ListOptions, ListOutcome } from '../../../../../src/dynamo/coordin
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { exportLineOf } from '../../../../../src/support/export-record.ts'
 import { PAGE_LINE_CHARS } from '../../../../../src/support/protocol/listing-messages.ts'
-import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
+import { BUCKET, nodeOf, Scenario } from '../scenario.ts'
 import { hold } from '../transactions/transaction-helpers.ts'
 
 const KEYS = Array.from({ length: 8 }, (_, i) => `k${i}`)

@@ -3,7 +3,7 @@
 import { expect, test, vi } from 'vitest'
 import type { Change } from '../../../../../src/core/membership/changes.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
-import { BUCKET, configure, nodeOf, Scenario, type ScenarioOptions, stallsAt } from '../scenario.ts'
+import { BUCKET, nodeOf, Scenario, type ScenarioOptions, stallsAt } from '../scenario.ts'
 
 const SINGLE = { n: 1, r: 1, w: 1 }
 const KEYS = Array.from({ length: 60 }, (_, i) => `key ${i}`)

@@ -5,7 +5,7 @@ import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { jsonObject } from '../../../../../src/tools/command/json-object.ts'
 import { lookUpBucket } from '../../../../../src/tools/transfer/buckets.ts'
 import type { Connection } from '../../../../../src/tools/transfer/connection.ts'
-import { configure, KEY, nodeOf, Scenario } from '../scenario.ts'
+import { KEY, nodeOf, Scenario } from '../scenario.ts'
 
 function remove({ cluster }: Scenario, through: Host, { name }: Host) {
   return cluster.time.runToCompletion(nodeOf(through).changeMembers([{ type: 'remove', name, isForced: false }], true))

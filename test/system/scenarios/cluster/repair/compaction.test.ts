@@ -8,7 +8,7 @@ import { SeededRandom } from '../../../../../src/simulator/machines/seeded-rando
 import { type Host, SimulatedCluster } from '../../../../../src/simulator/simulated-cluster.ts'
 import type { CompactionStatus } from '../../../../../src/support/schemas/compaction.ts'
 import { update, valueOf } from '../data-types/data-type-helpers.ts'
-import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
+import { BUCKET, nodeOf, Scenario } from '../scenario.ts'
 import { intercept, put, run, valuesOf } from '../transactions/transaction-helpers.ts'
 
 /** Only the compaction repairs and purges. */

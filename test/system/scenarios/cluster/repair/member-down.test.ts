@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Host, SimulatedCluster } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from '../atomic/atomic-helpers.ts'
-import { configure, MIB, nodeOf, Scenario } from '../scenario.ts'
+import { MIB, nodeOf, Scenario } from '../scenario.ts'
 
 const VALUE = 'v'.repeat(1000)
 const KEYS = Array.from({ length: 8 }, (_, i) => `key-${i}`)

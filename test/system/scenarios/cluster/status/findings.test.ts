@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { ALL_BUCKETS, type Finding, type MayName, NO_BUCKET } from '../../../../../src/core/findings.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import type { ClusterStatus } from '../../../../../src/support/schemas/status.ts'
-import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
+import { BUCKET, nodeOf, Scenario } from '../scenario.ts'
 
 function statusAt({ cluster }: Scenario, host: Host, mayName: MayName = ALL_BUCKETS): Promise<ClusterStatus> {
   return cluster.time.runToCompletion(nodeOf(host).status.pollCluster(mayName))

@@ -7,7 +7,7 @@ import type { Cells } from '../../../../../src/core/atomic/steps.ts'
 import type { CommandReply } from '../../../../../src/support/protocol/atomic-messages.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { beginAtomic } from '../atomic/atomic-helpers.ts'
-import { configure, MIB, type Scenario } from '../scenario.ts'
+import { MIB, type Scenario } from '../scenario.ts'
 import { ABSENT, add, begin, get, intercept, put, run, valuesOf } from './transaction-helpers.ts'
 
 const remove = (key: string): KeyOperation => ({ op: 'delete', key })
