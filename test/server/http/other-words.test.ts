@@ -125,7 +125,6 @@ test('a refused write changes nothing, while reads and unrelated names pass', as
     expect(answer.json()).toMatchObject({ status: 400, code: 'bad-query', parameter })
   }
   expect((await app.inject(`${url}?ifMatch=0&context=a`)).body).toBe('first')
-  expect((await app.inject({ method: 'DELETE', url: `${url}?ttlSeconds=1` })).statusCode).toBe(204)
 })
 
 const KEY = '/v1/kv/words/k'
@@ -217,7 +216,6 @@ const KEY_ROUTES = Object.entries(paths)
 const MISLEADING: Readonly<Record<string, RegExp>> = {
   snapshot: /./,
   sibling: /^(PUT|DELETE) .*\{key\}$|(touch|increment|update)$/,
-  dryRun: /^DELETE .*\{key\}$/,
   by: /batch|transactions/,
   resolve: /transactions/,
 }
@@ -226,12 +224,13 @@ test.each(KEY_ROUTES)('%s never takes a parameter of another route for another s
   const [method, path] = route.split(' ') as ['GET', string]
   const others = new Set(KEY_ROUTES.flatMap(([, names]) => names)).difference(new Set(taken))
   const deletesPrefix = route === 'DELETE /v1/kv/{bucket}'
+  const deletes = deletesPrefix || route === 'DELETE /v1/kv/{bucket}/{key}'
   for (const name of others) {
     for (const value of name === 'r' || name === 'w' ? ['', '1', 'quorum', 'all'] : ['1']) {
       const query = { [name]: value, ...(deletesPrefix && { prefix: 'p' }) }
       const { statusCode, body, headers } = await app.inject({ method, url: path.replaceAll(/\{\w+\}/g, 'own'), query })
       expect(body, name).not.toMatch(/choose the consistency|send (the header|\?)/)
-      if (deletesPrefix || MISLEADING[name]?.test(route)) expect(statusCode, name).toBe(400)
+      if (deletes || MISLEADING[name]?.test(route)) expect(statusCode, name).toBe(400)
       else expect(headers['ignored-parameters'], body).toBe(name)
     }
   }

@@ -10,6 +10,7 @@ import { KEY_BYTES_MAX } from '../../service/limits.ts'
 import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from '../entity-tags.ts'
 import { refusalOfRejected } from '../errors/failures.ts'
+import { DELETES_WHOLE_KEY } from '../guards/narrowing.ts'
 import { keyPath } from '../requests/key-target.ts'
 import { BATCH_TAGS_CHARS_MAX, type HttpLimits } from '../limits.ts'
 import { type Option, OPTIONS } from '../options.ts'
@@ -145,6 +146,21 @@ export function readWrite(fields: Fields, defaults: Defaults, conditions: Incomi
   request.leaseToken = optionalToken('leaseToken', fields['leaseToken']) ?? defaults.leaseToken
   request.combines = readCombines(fields['combines'])
   return request
+}
+
+const DELETE_FIELD_NAMES: ReadonlySet<string> = new Set([
+  ...['op', 'bucket', 'key', 'combines'],
+  ...Object.values(OPTIONS).flatMap(({ field, operations }) => (field && operations.includes('delete') ? field : [])),
+])
+
+/** Refuses the fields of other operations, because one such as `remove` asks for less than the whole key. */
+export function readDelete(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): DeleteRequest {
+  for (const name in fields) {
+    if (DELETE_FIELD_NAMES.has(name) || (fields[name] ?? null) === null) continue
+    const detail = `the field ${name} does not apply, so nothing was deleted; ${DELETES_WHOLE_KEY}`
+    throw new Refusal('bad-body', detail, { fields: { property: name } })
+  }
+  return readWrite(fields, defaults, conditions)
 }
 
 function readCombines(value: unknown): number | undefined {

@@ -16,12 +16,12 @@ import {
   hasValue,
   type ParsedRequest,
   readConditions,
+  readDelete,
   readField,
   readKeyRequest,
   readPut,
   readTouch,
   readValue,
-  readWrite,
   readWriteWithTtl,
 } from './fields.ts'
 import { badField, type Fields, isFields } from '../requests/body-fields.ts'
@@ -92,7 +92,7 @@ export const OPERATIONS: readonly OperationKind[] = [
     },
   },
   write('put', readPut, putResult),
-  write('delete', readWrite, deleteResult),
+  write('delete', readDelete, deleteResult),
   write('touch', readTouch, touchResult),
   write('increment', readIncrement, incrementResult),
   { name: 'update', isWrite: true, parse: parseUpdate },

@@ -9,7 +9,7 @@ import type { OperationResult, TransactionOperation, TransactResult } from '../.
 import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../errors/failures.ts'
 import { type Problem, Refusal, refusalOf } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
-import { type Defaults, FIELD_NAMES, readConditions, readPut, readTouch, readWrite } from './fields.ts'
+import { type Defaults, FIELD_NAMES, readConditions, readDelete, readPut, readTouch, readWrite } from './fields.ts'
 import { badField, type Fields, isFields } from '../requests/body-fields.ts'
 import { operationsOf, readIncrement, refuseUnknown } from './operations.ts'
 import {
@@ -37,7 +37,7 @@ interface Kind {
 const KINDS: Readonly<Record<TransactionOperation['op'], Kind>> = {
   get: { read: readWrite, format: (scope, asked, outcome) => getResult(scope, asked, false, outcome) },
   put: { read: readPut, format: putResult },
-  delete: { read: readWrite, format: deleteResult },
+  delete: { read: readDelete, format: deleteResult },
   touch: { read: readTouch, format: touchResult },
   increment: { read: readIncrement, format: incrementResult },
   check: { read: readWrite, format: checkResult },

@@ -1,15 +1,13 @@
-// Refuses a request that asks for only a part, or a trial, of a step that cannot be undone. Unknown parameters are
-// usually ignored, but ignoring `?prefix=` or `?dryRun=true` here would destroy what the sender meant to keep.
+// Refuses whatever a request for a step that cannot be undone has beyond what its route takes. Other routes ignore
+// unknown parameters. Here one may ask for only a part of the step or for a trial, as `?field=` or `?dryRun=true` does,
+// or be the rest of a value with an unencoded `&`. Ignoring it would destroy what the sender meant to keep.
 
-import type { FastifySchema, preValidationHookHandler } from 'fastify'
-import { BOOLEAN } from '../option-values.ts'
+import type { FastifyRequest, FastifySchema, preValidationHookHandler } from 'fastify'
 import { Refusal } from '../errors/problems.ts'
 import type { RequestSchema } from '../errors/schema-mismatch.ts'
 import { quoted } from '../errors/wording.ts'
 import { refusalOfNearMiss } from '../errors/misspellings.ts'
 
-const NARROWING = /^(?:prefix|start|end|keys?|match|pattern|filter|limit|dryrun)$/
-const TRIAL = /^dryrun$/
 /**
  * What clients and proxies add by themselves: cache busters, signatures, campaign tags, and ids of requests and traces.
  */
@@ -21,69 +19,56 @@ export function isIncidental(parameter: string): boolean {
   return INCIDENTAL.test(parameter) || TRACING.test(parameter.toLowerCase().replace(/[-_.]/g, ''))
 }
 
+/** What a delete of one key does, and what to use instead. */
+export const DELETES_WHOLE_KEY =
+  'a delete removes the whole key at once. Restrict it with a condition or a context, remove a part of a set or map with an update, or delay it with a touch'
+
 /**
- * Returns a hook that refuses query parameters and body fields that would narrow the request. Parameters in the route's
- * schema pass. `advice` says what the route does, and what to use instead.
+ * Returns the hook for a JSON route. A body that the route takes is left to its schema, which refuses unknown fields.
+ * `advice` says what the route does, and what to use instead.
  */
 export function refuseNarrowing(schema: FastifySchema, advice: string): preValidationHookHandler {
-  const honoured = Object.keys((schema.querystring as RequestSchema | undefined)?.properties ?? {})
-  const refusalOfQuery = (query: object): Refusal | undefined => {
-    const parameter = Object.keys(query).find((name) => isOneOf(NARROWING, name) && !honoured.includes(name))
-    return parameter === undefined ? undefined : refusalOfParameter(parameter, advice)
-  }
-  const refusalOfBody = (body: unknown): Refusal | undefined => {
-    // Some libraries encode an empty object as an empty list.
-    if (Array.isArray(body) && body.length > 0) return new Refusal('bad-body', detailOf('a list in the body', advice))
-    const field = namesIn(body).find((name) => isOneOf(NARROWING, name))
-    if (field === undefined) return undefined
-    return new Refusal('bad-body', detailOf(`the field ${quoted(field)}`, advice))
-  }
+  const honoured = parametersOf(schema)
   return function checkNarrowing({ query, body }, _reply, done) {
-    done(refusalOfQuery(query as object) ?? refusalOfBody(body))
+    // Some libraries encode an empty object as an empty list, which passes too.
+    const isEmpty = typeof body === 'object' ? Object.keys(body ?? {}).length === 0 : body === undefined
+    const refusalOfBody = isEmpty || schema.body !== undefined ? undefined : unwantedBody(advice)
+    done(refusalOfQuery(query, honoured, advice) ?? refusalOfBody)
   }
 }
 
-/**
- * Returns a hook that refuses only `dryRun`, for a step on one key, which has no parts. `dryRun=false` asks for what
- * the route does, so it passes.
- */
-export function refuseTrial(advice: string): preValidationHookHandler {
-  return function checkTrial({ query }, _reply, done) {
-    for (const [parameter, value] of Object.entries(query as object)) {
-      if (isOneOf(TRIAL, parameter) && BOOLEAN.parse(String(value)) !== false)
-        return done(refusalOfParameter(parameter, advice))
-    }
-    done()
+/** Returns a function that throws a `Refusal` for the query of a request that deletes keys. */
+export function deleteQueryCheck(schema: FastifySchema): (request: Pick<FastifyRequest, 'query'>) => void {
+  // `guards/replication-factor.ts` checks `?n=`.
+  const honoured = [...parametersOf(schema), 'n']
+  return ({ query }) => {
+    const refusal = refusalOfQuery(query, honoured, DELETES_WHOLE_KEY)
+    if (refusal !== undefined) throw refusal
   }
 }
 
-/**
- * Refuses every unknown parameter that is not incidental, for a route whose query selects what it destroys. The
- * parameter may be meant as a filter, or be the rest of a value with an unencoded `&`.
- */
-export function refusalOfUnknownParameter(query: object, honoured: readonly string[], advice: string): Refusal | null {
-  const parameter = Object.keys(query).find((name) => !honoured.includes(name) && !isIncidental(name))
-  if (parameter === undefined) return null
-  return refusalOfNearMiss([parameter], honoured) ?? refusalOfParameter(parameter, advice)
+/** Throws a `Refusal` unless the body of a key's DELETE is one that libraries send in place of none. */
+export function requireEmptyBody(body: unknown): void {
+  if (!Buffer.isBuffer(body) || body.length === 0) return
+  if (!/^(?:null|\{\s*\})?$/.test(body.toString().trim()))
+    throw unwantedBody(`${DELETES_WHOLE_KEY}. The headers are If-Match and Quorate-Context`)
 }
 
-function refusalOfParameter(parameter: string, advice: string): Refusal {
+function parametersOf({ querystring }: FastifySchema): string[] {
+  return Object.keys((querystring as RequestSchema | undefined)?.properties ?? {})
+}
+
+function refusalOfQuery(query: unknown, honoured: readonly string[], advice: string): Refusal | undefined {
+  const parameter = Object.keys(query as object).find((name) => !honoured.includes(name) && !isIncidental(name))
+  if (parameter === undefined) return undefined
   const detail = detailOf(`the query parameter ${quoted(parameter)}`, advice)
-  return new Refusal('bad-query', detail, { fields: { parameter } })
+  return refusalOfNearMiss([parameter], honoured) ?? new Refusal('bad-query', detail, { fields: { parameter } })
+}
+
+function unwantedBody(advice: string): Refusal {
+  return new Refusal('bad-body', detailOf('a body', advice))
 }
 
 function detailOf(what: string, advice: string): string {
   return `this route does not take ${what}, so nothing was changed; ${advice}`
-}
-
-/** Ignores case and word separators. Each part of a name such as `keys[0]` or `where[prefix]` counts. */
-function isOneOf(names: RegExp, name: string): boolean {
-  const parts = name.toLowerCase().split('[')
-  return parts.some((part) => names.test(part.replace(/[^a-z0-9]/g, '')))
-}
-
-/** Returns the property names at every depth. `JSON_BODY_LIMITS` bounds the recursion. */
-function namesIn(json: unknown): string[] {
-  if (typeof json !== 'object' || json === null) return []
-  return [...Object.keys(json), ...Object.values(json).flatMap(namesIn)]
 }

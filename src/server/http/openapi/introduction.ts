@@ -16,10 +16,10 @@ const MISREAD = [
   'a known parameter that is repeated, or misspelled if its name has four or more letters;',
   'another store’s name for a quorum, such as `consistent` or `pr=2`, or an `n` that is not the bucket’s;',
   'the parameter `reverse` or `since`;',
-  '`?sibling=` or `Content-Range` on a write, or `?dryRun=true` on the DELETE of a key;',
+  '`?sibling=` or `Content-Range` on a write;',
   'a parameter that belongs in the body, such as `?force=true`;',
   'on a write, a condition, context, expiry, lease token or idempotency key in a form that the route does not take, such as `?ifMatch=`, `?EX=60` or the header `Context: latest`;',
-  'on a route that clears or deletes a bucket or changes the members, a parameter or body that asks for a partial form or a dry run, such as `prefix` or `dryRun`.',
+  'any unknown parameter, or a body that the route does not take, if it deletes something or changes the members. That includes a batch or a transaction with a delete. What clients and proxies add passes, and so do the bodies `{}` and `null`.',
 ]
 
 const REQUEST_RULES = [

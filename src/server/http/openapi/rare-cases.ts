@@ -83,7 +83,7 @@ const PREFIX_DELETIONS = [
 ]
 
 const BATCHES = [
-  '`null` counts as absent, except that a `ttl` of `null` means no expiry, and a `json` of `null` is the value of a put that has no other. An unknown field gets 422, and one that does not apply has no effect.',
+  '`null` counts as absent, except that a `ttl` of `null` means no expiry, and a `json` of `null` is the value of a put that has no other. An unknown field gets 422, and one that does not apply has no effect, except that a delete then gets 400.',
   '`json` loses its white space. In a JSON batch its numbers keep their digits, as do those of an update whose body is given as `text`.',
   'If `expiresAt` has passed or is over 100 years ahead, the operation gets `bad-request` with `"invalid": "expiry"`.',
   'As in headers, `contentType` and `meta` are trimmed, and the names of `meta` are stored in lower case. A condition has at most 1024 characters.',

@@ -25,6 +25,7 @@ import { sendKeyResponse } from '../responses/key-responses.ts'
 import { hasRenamedKey } from '../requests/idempotency-alias.ts'
 import { OPTIONS } from '../options.ts'
 import { type Problem, Refusal } from '../errors/problems.ts'
+import { deleteQueryCheck } from '../guards/narrowing.ts'
 import { refuseOtherN } from '../guards/replication-factor.ts'
 import { ageRetry, type OptionQuery, readCommonOptions, readMeta, readOption } from '../requests/request-headers.ts'
 import type { RequestSchema } from '../errors/schema-mismatch.ts'
@@ -55,6 +56,8 @@ export interface BatchRouteDeps {
 interface BatchRoute {
   Querystring: OptionQuery
 }
+
+const checkDeleteQuery = deleteQueryCheck(BATCH_SCHEMA)
 
 const NOT_STARTED: Problem = {
   code: 'overloaded',
@@ -166,6 +169,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
         const defaults = readDefaults(request, limits)
         return parseBatch(takeDecoded(request, ofRequest), defaults)
       })
+      if (entries.some(({ kind }) => kind?.name === 'delete')) checkDeleteQuery(request)
       // The refusal reveals a bucket's N, which needs read access.
       refuseOtherN(node, request, ({ principal }) =>
         entries

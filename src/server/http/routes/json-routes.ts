@@ -29,7 +29,7 @@ export interface JsonRoute<Shape extends RouteGenericInterface>
   readonly permission: Permission
   readonly permissionWithoutChange?: Permission
   /**
-   * Set on a route that cannot be undone. A request that asks for only a part of its effect, or for a dry run, is
+   * Set on a route that cannot be undone. A request with a parameter or a body that the route does not take is
    * refused with this advice (`guards/narrowing.ts`).
    */
   readonly ifNarrowed?: string

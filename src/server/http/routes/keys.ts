@@ -45,7 +45,7 @@ import {
   TOUCH_ROUTE,
   UPDATE_ROUTE,
 } from '../requests/key-target.ts'
-import { refuseTrial } from '../guards/narrowing.ts'
+import { deleteQueryCheck, requireEmptyBody } from '../guards/narrowing.ts'
 import { OPTIONS } from '../options.ts'
 import { Refusal } from '../errors/problems.ts'
 import { bucketInPath, refuseOtherN } from '../guards/replication-factor.ts'
@@ -101,6 +101,8 @@ export interface KeyRouteDeps {
  * validated. It is a registered type because fastify caches the parser of such a type, but not a catch-all parser.
  */
 const OPAQUE_TYPE = 'application/x-opaque'
+
+const checkDeleteQuery = deleteQueryCheck(DELETE_SCHEMA)
 
 export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   const { node, service, bodies, responses, decoder, valueBytesMax, onSent, shed } = deps
@@ -175,13 +177,16 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   // Buckets that are not atomic ignore the Idempotency-Key of a DELETE, even a malformed one.
   const isAtomic = ({ params, raw }: HttpKeyRequest): boolean =>
     service.checkReady(arrivedBeforeDrain(raw)) === null && node.getBucket(params.bucket).settings.conflict === 'atomic'
-  // The bucket may become atomic before the delete starts, so a delete that may be hedged always keeps its options.
-  const parseDelete = (request: HttpKeyRequest): DeleteRequest =>
-    'quorate-hedge-generation' in request.raw.headers ||
-    'quorate-fence' in request.raw.headers ||
-    (request.raw.headers['idempotency-key'] !== undefined && isAtomic(request))
-      ? parseRetriable(request)
-      : parseWrite(request)
+  const parseDelete = (request: HttpKeyRequest): DeleteRequest => {
+    const { headers } = request.raw
+    // The bucket may become atomic before the delete starts, so a delete that may be hedged always keeps its options.
+    const mayBeHedged = 'quorate-hedge-generation' in headers || 'quorate-fence' in headers
+    const isRetriable = mayBeHedged || (headers['idempotency-key'] !== undefined && isAtomic(request))
+    const parsed = isRetriable ? parseRetriable(request) : parseWrite(request)
+    checkDeleteQuery(request)
+    requireEmptyBody(request.body)
+    return parsed
+  }
   const remove = handler(parseDelete, (parsed) => service.call('delete', parsed), deleteResponse)
   app.get<KeyRoute>(KEY_ROUTE, { schema: GET_SCHEMA, config: { permission: 'read' }, exposeHeadRoute: false }, get)
   app.head<KeyRoute>(
@@ -204,8 +209,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   )
   const writing = { config: { permission: 'write' }, onRequest: prepareForValue } as const
   app.put<KeyRoute>(KEY_ROUTE, { ...writing, schema: PUT_SCHEMA }, put)
-  const preValidation = refuseTrial('a GET of the key shows what a DELETE would remove')
-  app.delete<KeyRoute>(KEY_ROUTE, { ...writing, preValidation, schema: DELETE_SCHEMA }, remove)
+  app.delete<KeyRoute>(KEY_ROUTE, { ...writing, schema: DELETE_SCHEMA }, remove)
   app.post<KeyRoute>(TOUCH_ROUTE, { ...writing, schema: TOUCH_SCHEMA }, touch)
   app.post<KeyRoute>(INCREMENT_ROUTE, { ...writing, schema: INCREMENT_SCHEMA }, increment)
   app.post<KeyRoute>(UPDATE_ROUTE, { ...writing, schema: UPDATE_SCHEMA }, update)

@@ -9,7 +9,6 @@ import { jsonDoc } from '../openapi/docs.ts'
 import { type Sent, withFixedQuorum } from '../errors/missed-quorums.ts'
 import { problemOfFailure, problemOfListing, refusalOfRejected } from '../errors/failures.ts'
 import { callerOf } from '../connections/incoming-request.ts'
-import { refusalOfUnknownParameter } from '../guards/narrowing.ts'
 import { jsonRoutes } from './json-routes.ts'
 import { OPTIONS, schemasOf } from '../options.ts'
 import { flagParameter } from '../parameters.ts'
@@ -49,9 +48,6 @@ const DeletedJson = Type.Object({
  */
 const KEY_HEADERS = ['if-match', 'if-none-match', 'if-unmodified-since', 'quorate-context', 'quorate-lease-token']
 
-const PARAMETERS = Object.keys(PrefixQuery.properties)
-const ONLY_PARAMETERS = `it takes only ${PARAMETERS.join(', ')}. If the prefix has a character such as &, percent-encode it, as curl -G --data-urlencode does`
-
 const NO_PREFIX =
   'the prefix is missing or empty, so nothing was deleted; give it as ?prefix=. One key is deleted at /v1/kv/{bucket}/{key}, and all keys with POST /v1/buckets/{bucket}/clear'
 
@@ -63,7 +59,7 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
     operationId: 'deletePrefix',
     description:
       'Repeat the request with each `cursor` until that is null. Every strict write from before the first page is then gone. It is not atomic: each key gets an ordinary delete. Fallbacks never count, and `r` and `w` can only raise the quorums that this takes. An error has the `cursor` from which to go on. The client’s transaction records are skipped, unless the prefix begins with `~quorate/`. In a Redis database, a binary key is matched by its bytes. Unknown query parameters are refused, except for those that clients and proxies add by themselves.',
-    ifNarrowed: 'it deletes all keys that begin with ?prefix=, and ?dryRun=true only counts them',
+    ifNarrowed: 'it deletes all keys that begin with ?prefix=, and ?dryRun=true only counts them. If the prefix has a character such as &, percent-encode it, as curl -G --data-urlencode does',
     params: BucketPath,
     querystring: PrefixQuery,
     headers: Type.Object(schemasOf('delete-prefix', 'header')),
@@ -120,8 +116,6 @@ const checkSelection: preValidationHookHandler = ({ query, headers }, _reply, do
   if (prefix === undefined)
     return done(new Refusal('method-not-allowed', NO_PREFIX, { headers: { allow: 'GET, HEAD' } }))
   if (prefix === '') return done(new Refusal('bad-query', NO_PREFIX, { fields: { parameter: 'prefix' } }))
-  const unknown = refusalOfUnknownParameter(query as object, PARAMETERS, ONLY_PARAMETERS)
-  if (unknown !== null) return done(unknown)
   const header = KEY_HEADERS.find((name) => headers[name] !== undefined && headers[name] !== 'latest')
   if (header === undefined) return done()
   const detail = `the header ${header} applies only to one key, so nothing was deleted; leave it out, or delete each key on its own`

@@ -54,6 +54,7 @@ export function snapshotRoutes(app: FastifyInstance, node: NodeApi, service: KvS
     permission: 'authenticated',
     summary: 'Ends a snapshot',
     operationId: 'endSnapshot',
+    ifNarrowed: 'it always ends the snapshot for all of its buckets',
     description: 'Frees the snapshot’s memory. It needs `read` on each of its buckets.',
     params: SnapshotPath,
     answer: { description: 'The snapshot has ended, or had ended before.', type: 'null' },

@@ -15,6 +15,7 @@ import { bodyBudgetExhausted, throwIfRejected } from '../errors/failures.ts'
 import { arrivedBeforeDrain, callerOf } from '../connections/incoming-request.ts'
 import { sendKeyResponse } from '../responses/key-responses.ts'
 import { Refusal, refusalOf } from '../errors/problems.ts'
+import { deleteQueryCheck } from '../guards/narrowing.ts'
 import { bucketInPath, refuseOtherN } from '../guards/replication-factor.ts'
 import { explainOf, formatReceipt } from '../responses/receipt.ts'
 import { ageRetry, type OptionQuery } from '../requests/request-headers.ts'
@@ -23,6 +24,8 @@ import { type BatchRouteDeps, readDefaults, takeBatchBody, takeDecoded } from '.
 
 export const TRANSACTIONS_PATH = '/v1/transactions/'
 export const TRANSACTION_ROUTE: string = `${TRANSACTIONS_PATH}:bucket`
+
+const checkDeleteQuery = deleteQueryCheck(TRANSACTION_SCHEMA)
 
 type TransactionRouteDeps = Omit<BatchRouteDeps, 'scheduler' | 'lowPriority' | 'problemOf' | 'onResult' | 'latency'>
 
@@ -102,6 +105,7 @@ export function transactionRoute(app: FastifyInstance, deps: TransactionRouteDep
       const defaults = readDefaults(request, limits)
       const bytes = Buffer.isBuffer(request.body) ? request.body.length : 0
       const entries = await decoder.run(bytes, callerOf(raw), () => takeEntries(request, ofRequest, defaults))
+      if (entries.some((entry) => entry.request.op === 'delete')) checkDeleteQuery(request)
       if (request.reserveBody?.(entries.length * BATCH_OPERATION_BYTES) === false) throw bodyBudgetExhausted()
       const waitedMs = performance.now() - arrivedAt + (callerOf(raw)?.pausedMs ?? 0)
       const outcome = entries.length === 0 ? null : await run(bucket, entries, defaults, waitedMs)
