@@ -254,7 +254,7 @@ export const OPTIONS = {
     { header: 'if-range' },
     TEXT,
     ['get'],
-    'An ETag or a Last-Modified date. Unless it is the current one, Range is ignored.',
+    'An ETag. Unless it is the current one, Range is ignored. A date never matches.',
   ),
   contentEncoding: option(
     { header: 'content-encoding', field: 'contentEncoding' },

@@ -19,6 +19,7 @@ import {
 } from './terminal/command-io.ts'
 import { JsonResult } from './terminal/json-result.ts'
 import { readCommandLine } from './arguments/command-line.ts'
+import { refuseInvalidText } from './arguments/invalid-text.ts'
 import { refuseDryRunKeptByNpm, refuseOptionsAsValues, refuseOptionsKeptByNpm } from './arguments/swallowed-options.ts'
 import { addNodeFlags } from './connection/node-command.ts'
 import { withoutUrlCredentials } from './connection/proxy-address.ts'
@@ -89,6 +90,7 @@ async function assemble(argv: readonly string[], io: CommandIo, writeOut: (text:
     refuseOptionsKeptByNpm(command, argv, io.env)
     command.hook('preAction', (_command, parsed) => {
       if (changesSomething(name, parsed)) refuseDryRunKeptByNpm(io.env)
+      refuseInvalidText(name, argv)
     })
   }
   program.commandsGroup(OTHER_COMMANDS).helpCommand(true)

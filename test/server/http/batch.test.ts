@@ -69,9 +69,44 @@ describe('json', () => {
   })
 
   test('is refused if it holds what only MessagePack has', async () => {
-    const values = [Buffer.of(1), new Date(0), Number.NaN, Infinity, 2n ** 60n + 1n]
+    const values = [Buffer.of(1), new Date(0), Number.NaN, Infinity, 2n ** 60n + 1n, undefined]
     const results = await packedBatch(values.map((value) => putJson('k', { nested: [value] })))
     expect(results).toMatchObject(values.map(() => ({ status: 400, code: 'bad-body', property: 'json' })))
+  })
+})
+
+describe('the numbers of counters and maps', () => {
+  const FIELDS = '{"id":1234567890123456789,"price":1.10,"tiny":[1e-400]}'
+
+  beforeEach(async () => {
+    await node.putBucket('map', { conflict: 'map' })
+    await node.putBucket('sum', { conflict: 'counter' })
+  })
+
+  test('keep their digits in JSON, in the store and in the result', async () => {
+    const answer = await post(`{"ops":[{"op":"update","bucket":"map","key":"k","set":${FIELDS}}]}`)
+    expect(answer.body).toContain(`"value":${FIELDS}`)
+    expect((await app.inject('/v1/kv/map/k')).body).toContain(FIELDS)
+  })
+
+  test('are never rounded to an amount', async () => {
+    const ops = ['9007199254740993', '2.0', '1.00000000000000001'].map(
+      (by) => `{"op":"increment","bucket":"sum","key":"k","by":${by}}`,
+    )
+    expect((await post(`{"ops":[${ops.join()}]}`)).json()).toMatchObject({
+      results: [{ value: '9007199254740993' }, { value: '9007199254740995' }, { status: 400, property: 'by' }],
+    })
+  })
+
+  test('are refused in MessagePack if its decoder may have rounded them, and come back exact', async () => {
+    const id = 2n ** 60n + 1n
+    const update = { op: 'update', bucket: 'map', key: 'k' }
+    const results = await packedBatch([
+      { ...update, set: { id } },
+      { op: 'increment', bucket: 'sum', key: 'k', by: id },
+      { ...update, text: `{"set":{"id":${id}}}` },
+    ])
+    expect(results).toMatchObject([{ status: 400 }, { status: 400 }, { created: true, value: { id } }])
   })
 })
 

@@ -84,12 +84,12 @@ describe('Range', () => {
     expect([headers['quorate-context'], headers['content-encoding']]).toEqual([undefined, undefined])
   })
 
-  test('it applies only while If-Range names the current value', async () => {
+  test('it applies only while If-Range has the tag of the current value', async () => {
     await put('first')
     const { etag = '', 'last-modified': date = '' } = (await get()).headers
     const statusIf = async (validator: string): Promise<number> =>
       (await get({ range: 'bytes=1-2', 'if-range': validator })).statusCode
-    expect([await statusIf(etag), await statusIf(date), await statusIf(`W/${etag}`)]).toEqual([206, 206, 200])
+    expect([await statusIf(etag), await statusIf(date), await statusIf(`W/${etag}`)]).toEqual([206, 200, 200])
     clock.nowMs += 5000
     await put('second', { 'quorate-context': 'latest' })
     expect([await statusIf(etag), await statusIf(date)]).toEqual([200, 200])
@@ -172,7 +172,6 @@ describe('conditions on a date', () => {
   const statusesAt = async (date: string) => [
     (await get({ 'if-modified-since': date })).statusCode,
     (await get({ 'if-unmodified-since': date })).statusCode,
-    (await get({ 'if-range': date, range: 'bytes=0-0' })).statusCode,
   ]
 
   test('a sibling that an expiry uncovers has changed', async () => {
@@ -181,22 +180,22 @@ describe('conditions on a date', () => {
     await put('newer', { 'quorate-ttl': '2' })
     const { headers } = await get({}, '?resolve=newest')
     clock.nowMs += 5000
-    expect(await statusesAt(String(headers['last-modified']))).toEqual([200, 412, 200])
-    expect(await statusesAt(String((await get()).headers['last-modified']))).toEqual([304, 200, 206])
+    expect(await statusesAt(String(headers['last-modified']))).toEqual([200, 412])
+    expect(await statusesAt(String((await get()).headers['last-modified']))).toEqual([304, 200])
   })
 
   test('no past date vouches for a merged value', async () => {
     await node.putBucket('b', { conflict: 'counter' })
     await app.inject({ method: 'POST', url: `${URL}/increment` })
     clock.nowMs += 5000
-    expect(await statusesAt(String((await get()).headers['last-modified']))).toEqual([200, 412, 200])
+    expect(await statusesAt(String((await get()).headers['last-modified']))).toEqual([200, 412])
   })
 
   test('any later date vouches for the last write of an lww key', async () => {
     await node.putBucket('b', { conflict: 'lww' })
     await put('only')
     clock.nowMs += 5000
-    expect(await statusesAt(new Date(clock.nowMs - 2000).toUTCString())).toEqual([304, 200, 200])
+    expect(await statusesAt(new Date(clock.nowMs - 2000).toUTCString())).toEqual([304, 200])
   })
 })
 

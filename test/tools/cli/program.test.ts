@@ -81,6 +81,16 @@ describe('exit status', () => {
       expect(await statusFor(problem(status, code), argv), argv.join(' ')).toBe(2)
   })
 
+  it('is 2 for an argument that would be stored with other bytes than it had', async () => {
+    for (const argv of [
+      ['put', 'b', 'k', 'caf\uFFFD'],
+      ['put', 'b', 'caf\uFFFD', 'v'],
+      ['update', 'b', 'k', '--add', 'caf\uFFFD'],
+    ])
+      expect(await statusFor(problem(404, 'not-found'), argv), argv.join(' ')).toBe(2)
+    expect(await statusFor(problem(404, 'not-found'), ['get', 'b', 'caf\uFFFD'])).toBe(3)
+  })
+
   it('is 1 for every other failure, including an unreachable node', async () => {
     expect(await statusFor(problem(409, 'too-many-siblings'), ['put', 'b', 'k', 'v'])).toBe(1)
     expect(await statusFor({ status: 400, body: 'another server’s' }, ['get', 'b', 'k'])).toBe(1)

@@ -18,7 +18,7 @@ import { Refusal } from '../errors/problems.ts'
 import { readPrecondition } from '../requests/request-headers.ts'
 import { OPERATION_FIELDS } from '../openapi/schemas.ts'
 import { quoted } from '../errors/wording.ts'
-import { badField, type Fields, isFields } from '../requests/body-fields.ts'
+import { badField, type Fields, isExactNumber, isFields } from '../requests/body-fields.ts'
 
 /** The defaults for each operation, from the batch's headers and query parameters. */
 export interface Defaults {
@@ -277,18 +277,15 @@ function notOneValue(): Refusal {
 function readJson(json: unknown): Buffer {
   if (isExactInJson(json)) return Buffer.from(JSON.stringify(json))
   const detail =
-    'json cannot hold MessagePack’s binary data, timestamps, NaN, infinities or 64-bit integers beyond 2^53; send the value as text or bytes'
+    'json cannot hold MessagePack’s binary data, timestamps, undefined in an array, NaN, infinities or 64-bit integers beyond 2^53; send the value as text or bytes'
   throw new Refusal('bad-body', detail, { fields: { property: 'json' } })
 }
 
-/**
- * Whether a decoded value can be written as JSON without changing it. The MessagePack decoder rounds a 64-bit integer
- * beyond 2^53, so a number in that range is not exact. The JSON decoder keeps the digits (`formats.ts`).
- */
+/** Whether a decoded value can be written as JSON without changing it. A member that is undefined counts as absent. */
 function isExactInJson(value: unknown): boolean {
-  if (typeof value === 'number')
-    return Math.abs(value) <= Number.MAX_SAFE_INTEGER || (Math.abs(value) > 2 ** 64 && Number.isFinite(value))
+  if (typeof value === 'number') return isExactNumber(value)
   if (typeof value !== 'object' || value === null) return true
+  if (Array.isArray(value) && value.includes(undefined)) return false
   return !(value instanceof Uint8Array || value instanceof Date) && Object.values(value).every(isExactInJson)
 }
 

@@ -2,6 +2,7 @@
 // and a value is not kept beyond its result.
 
 import { Packr, Unpackr } from 'msgpackr'
+import { parseInt64 } from '../../../core/atomic/steps.ts'
 import { parseKeepingDigits } from '../../../core/exact-json.ts'
 import { unpack } from '../../../support/message-pack.ts'
 import { acceptWeight } from '../requests/accept.ts'
@@ -18,6 +19,8 @@ export interface Format {
   readonly decode: (body: Buffer) => unknown
   /** The field of a result that holds a value. */
   readonly valueField: (bytes: Uint8Array) => object
+  /** Parses stored JSON for a result, and keeps its numbers as exact as the format can. */
+  readonly parseStored: (json: string) => unknown
   readonly encodeResult: (result: object) => Buffer
   /** Joins encoded results into the response body `{"results": […]}`. */
   readonly encodeResponse: (results: readonly Buffer[]) => Buffer
@@ -31,6 +34,7 @@ const JSON_FORMAT: Format = {
     return withExactNumbers(decodeJson(text), text)
   },
   valueField: textOrBase64,
+  parseStored: (json): unknown => (INEXACT_NUMBER.test(json) ? parseKeepingDigits(json) : JSON.parse(json)),
   encodeResult: (result) => Buffer.from(JSON.stringify(result)),
   encodeResponse: (results) => endingInList('{"results":[', results),
 }
@@ -38,13 +42,22 @@ const JSON_FORMAT: Format = {
 /** Matches every number that a round trip through a double may change, such as 1.0, -0 or one with many digits. */
 const INEXACT_NUMBER = /[:,[]\s*(?:-0|-?\d+[.eE]|-?\d{16})/
 
-/** Gives the numbers in each `json` field the digits that were sent. That takes a second, slower parse. */
+/** The fields of an operation whose numbers reach the store. */
+const STORED_FIELDS = ['json', 'set', 'by']
+
+/** Gives the numbers in those fields the digits that were sent. That takes a second, slower parse. */
 function withExactNumbers(batch: unknown, text: string): unknown {
   const ops = operationsIn(batch)
-  if (!ops.some((op) => isFields(op) && op['json'] !== undefined) || !INEXACT_NUMBER.test(text)) return batch
-  for (const [at, exact] of operationsIn(decodeJson(text, parseKeepingDigits)).entries())
-    if (isFields(exact) && exact['json'] !== undefined) ops[at] = { ...(ops[at] as Fields), json: exact['json'] }
+  if (!ops.some(hasStoredField) || !INEXACT_NUMBER.test(text)) return batch
+  for (const [at, exact] of operationsIn(decodeJson(text, parseKeepingDigits)).entries()) {
+    if (!hasStoredField(exact)) continue
+    for (const name of STORED_FIELDS) if (name in exact) Reflect.set(ops[at] as Fields, name, exact[name])
+  }
   return batch
+}
+
+function hasStoredField(op: unknown): op is Fields {
+  return isFields(op) && STORED_FIELDS.some((name) => name in op)
 }
 
 function operationsIn(batch: unknown): unknown[] {
@@ -62,6 +75,11 @@ function mapsToObjects(value: unknown): unknown {
   return Object.fromEntries([...value].map(([name, member]) => [name, mapsToObjects(member)]))
 }
 
+function withInt64(_name: string, item: unknown, context?: { source: string }): unknown {
+  const mayBeRounded = typeof item === 'number' && !Number.isSafeInteger(item)
+  return (mayBeRounded && context ? parseInt64(context.source) : null) ?? item
+}
+
 /** A map of one entry, its key, and the tag of an array with a 16-bit length. */
 const PACKED_HEAD = Buffer.from('\x81\xa7results\xdc', 'latin1')
 
@@ -70,6 +88,7 @@ const MESSAGE_PACK_FORMAT: Format = {
   decode: (body): unknown =>
     prescanMessagePack(body).hasProtoKey ? mapsToObjects(unpack(toMaps, body)) : unpack(toObjects, body),
   valueField: (bytes) => ({ bytes }),
+  parseStored: (json): unknown => JSON.parse(json, INEXACT_NUMBER.test(json) ? withInt64 : undefined),
   encodeResult: (result) => packr.pack(result),
   encodeResponse: (results) =>
     Buffer.concat([PACKED_HEAD, Buffer.from([results.length >> 8, results.length & 0xff]), ...results]),

@@ -196,7 +196,8 @@ export function updateResult(scope: ResultScope, asked: Asked, outcome: UpdateRe
   if (outcome.type !== 'updated') return failureResult(scope, asked, outcome)
   const { body, created, context, etag, expiresAtMs } = outcome
   const result: Result = { status: 200, created }
-  if (body.length <= UPDATED_VALUE_BYTES_MAX) Object.assign(result, JSON.parse(Buffer.from(body).toString()))
+  if (body.length <= UPDATED_VALUE_BYTES_MAX) 
+    Object.assign(result, scope.space.format.parseStored(Buffer.from(body).toString()))
   addWritten(result, context, etag, expiresAtMs)
   return withReceipt(result, scope, asked, outcome)
 }

@@ -9,7 +9,7 @@ type Sections = Readonly<Record<string, readonly string[]>>
 
 const READS = [
   'A node never compresses or decompresses a value, whatever the reader accepts.',
-  'A `Range` saves no work in the cluster, because the coordinator still reads the whole value. In `If-Range`, prefer the ETag, because two writes within a second have the same date.',
+  'A `Range` saves no work in the cluster, because the coordinator still reads the whole value.',
   'Prefer entity tags to dates in conditions. In a `siblings` bucket a past date must be the value’s own `Last-Modified`, and a counter, set or map counts as changed since any past date.',
 ]
 
@@ -84,7 +84,7 @@ const PREFIX_DELETIONS = [
 
 const BATCHES = [
   '`null` counts as absent, except that a `ttl` of `null` means no expiry, and a `json` of `null` is the value of a put that has no other. An unknown field gets 422, and one that does not apply has no effect, except that a delete then gets 400.',
-  '`json` loses its white space. In a JSON batch its numbers keep their digits, as do those of an update whose body is given as `text`.',
+  '`json` loses its white space. In a JSON batch, the numbers in `json`, `set` and `by` keep their digits. In MessagePack, those fields refuse what JSON cannot hold, and integers beyond 2^53; send such a value or update as `text`, and such an amount as a string.',
   'If `expiresAt` has passed or is over 100 years ahead, the operation gets `bad-request` with `"invalid": "expiry"`.',
   'As in headers, `contentType` and `meta` are trimmed, and the names of `meta` are stored in lower case. A condition has at most 1024 characters.',
   'The header `Quorate-Context: latest` applies only to the writes, and `Quorate-Meta-*` is merged with `meta`. `Content-Type` and `Content-Encoding` describe the batch itself.',

@@ -2,7 +2,7 @@
 // several ranges, other units and malformed headers.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { formatHttpDate, isNamed, type Validators } from './conditions.ts'
+import { isNamed, type Validators } from './conditions.ts'
 
 /** Both positions are inclusive. */
 export interface ByteRange {
@@ -32,11 +32,12 @@ export function selectRange(
   return first >= length ? 'unsatisfiable' : { first, last: Math.min(last, length - 1) }
 }
 
-/** If-Range holds only for the exact strong tag or the exact date (section 13.1.5). */
+/**
+ * If-Range holds only for the exact strong tag (section 13.1.5). A date is a weak validator here: two values of one
+ * second have the same, and a client would join their parts.
+ */
 function isCurrent(ifRange: string | string[] | undefined, validators: Validators): boolean {
   if (ifRange === undefined) return true
   const tag = /^"([^"]*)"$/.exec(String(ifRange))?.[1]
-  if (tag !== undefined) return isNamed(validators, tag)
-  const date = formatHttpDate(validators.lastModifiedMs)
-  return ifRange === date && validators.isUnchangedSince(Date.parse(date))
+  return tag !== undefined && isNamed(validators, tag)
 }

@@ -1,7 +1,8 @@
 // The amount and the sum of an increment in JSON. Both are signed 64-bit integers, and a JSON number is exact only up
 // to 2^53, so larger ones are strings of digits.
 
-import { isInt64, parseInt64 } from '../../../core/atomic/steps.ts'
+import { parseInt64 } from '../../../core/atomic/steps.ts'
+import { keptDigitsOf, parseKeepingDigits } from '../../../core/exact-json.ts'
 import { badField, isFields } from './body-fields.ts'
 import { Refusal } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
@@ -14,9 +15,18 @@ const WANTED = `${RANGE}, as a string of digits beyond 2^53`
 export function readAmount(by: unknown): bigint {
   if (by === undefined) return 1n
   if (typeof by === 'number' && Number.isSafeInteger(by)) return BigInt(by)
-  const amount = typeof by === 'string' ? parseInt64(by) : typeof by === 'bigint' && isInt64(by) ? by : null
-  if (amount === null) throw badField('by', WANTED, typeof by === 'bigint' ? String(by) : by)
+  const digits = keptDigitsOf(by)
+  const amount = digits === null ? (typeof by === 'string' ? parseInt64(by) : null) : integerIn(digits)
+  if (amount === null) throw badField('by', WANTED, by)
   return amount
+}
+
+/** The integer that a JSON number stands for, as `1.0` and `1e3` do. Null if it has a fraction, however small. */
+function integerIn(digits: string): bigint | null {
+  if (!Number.isSafeInteger(Number(digits))) return parseInt64(digits)
+  const [, whole = '', fraction = '', exponent = '0'] = /(\d+)(?:\.(\d+))?(?:e(.+))?/i.exec(digits) ?? []
+  const afterPoint = (whole + fraction).slice(Math.max(0, whole.length + Number(exponent)))
+  return /[1-9]/.test(afterPoint) ? null : BigInt(Number(digits))
 }
 
 /** The amount of a single request, from its body or from `?by=`. Throws a `Refusal`. */
@@ -47,16 +57,12 @@ function amountInBody(body: Buffer): unknown {
     const detail = `unknown property ${quoted(unknown)}; the only property is by`
     throw new Refusal('unknown-property', detail, { fields: { properties: [unknown] } })
   }
-  const { by } = fields
-  // The parser has rounded a large number, but its digits are still in the text.
-  const digits =
-    typeof by === 'number' && !Number.isSafeInteger(by) ? /^\s*\{\s*"by"\s*:\s*(-?\d+)\s*\}/.exec(text) : null
-  return digits?.[1] ?? by
+  return fields['by']
 }
 
 function parseJson(text: string): unknown {
   try {
-    return JSON.parse(text.replace(/^\uFEFF/, ''))
+    return parseKeepingDigits(text.replace(/^\uFEFF/, ''))
   } catch {
     return undefined
   }

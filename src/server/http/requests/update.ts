@@ -1,10 +1,11 @@
 // The body of an update of a set or a map, from a request of its own or from the fields of a batch operation.
 
 import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../../core/data-types/collection.ts'
+import { keptDigitsOf } from '../../../core/exact-json.ts'
 import { exceededLimit } from '../../../core/json-shape.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { UpdateRequest, UpdateResult } from '../../service/requests.ts'
-import { badField, type Fields, isFields } from './body-fields.ts'
+import { badField, type Fields, isExactNumber, isFields } from './body-fields.ts'
 import { type Decoder, heapBytesOf } from './decoder.ts'
 import { Refusal } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
@@ -16,6 +17,7 @@ export type UnparsedUpdate = Omit<UpdateRequest, keyof Changes> & { readonly bod
 
 const NAMES = ['add', 'set', 'remove']
 const EXAMPLES = '{"add": ["a"], "remove": ["b"]} for a set, or {"set": {"a": 1}, "remove": ["b"]} for a map'
+const WANTED_IN_MESSAGE_PACK = 'JSON without integers beyond 2^53, unless the update’s body is sent as text'
 const DEPTH_MAX = 64
 /**
  * Limits the body. It holds twice the largest collection, even if every byte is sent as a six-character JSON escape.
@@ -94,14 +96,16 @@ export function readChanges(
   const jsonOf = (value: unknown): string => {
     // Escapes can make a string six times as long, so one that is too long already is refused without them.
     if (typeof value === 'string') return counted(value.length > bytesMax ? value : JSON.stringify(value))
-    const isNumber = typeof value === 'number' && Number.isFinite(value)
-    if (isNumber || value === null || typeof value === 'boolean' || typeof value === 'bigint') {
+    const isNumber = typeof value === 'number' && isExactNumber(value)
+    if (isNumber || value === null || typeof value === 'boolean') {
       const text = isNumber ? digitsOf(value) : String(value)
       return counted(text, text.length)
     }
+    const kept = keptDigitsOf(value)
+    if (kept !== null) return counted(kept, kept.length)
     if (Array.isArray(value)) return counted(`[${value.map(jsonOf).join()}]`, value.length + 1)
     // MessagePack can carry values that JSON cannot. They are refused instead of being changed.
-    if (!isFields(value)) throw badField('the value of a field', 'JSON', value)
+    if (!isFields(value)) throw badField('the value of a field', WANTED_IN_MESSAGE_PACK, value)
     const members = Object.keys(value).map((name) => `${jsonOf(name)}:${jsonOf(value[name])}`)
     return counted(`{${members.join()}}`, 2 * members.length + 1)
   }
