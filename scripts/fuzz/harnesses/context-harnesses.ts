@@ -290,9 +290,9 @@ const etags: Harness = harness<ReturnType<typeof parseEntityTags>>({
     const text = fieldText(bytes)
     judgeConditions(
       { 'if-none-match': text, 'if-match': text },
-      { etag: 'a', lastModifiedMs: 0, isUnchangedSince: () => true },
+      { etag: 'a', isUnchangedSince: () => true },
     )
-    judgeConditions({ 'if-modified-since': text }, { etag: 'a', lastModifiedMs: 0, isUnchangedSince: () => true })
+    judgeConditions({ 'if-modified-since': text }, { etag: 'a', isUnchangedSince: () => true })
     const tokens = parseEntityTags(text)
     if (tokens === null) throw new Refused('invalid entity tags')
     return tokens

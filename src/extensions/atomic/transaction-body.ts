@@ -44,7 +44,7 @@ export function bodyOf(
   random: Random,
   mayHaveLost: (bucket: string, key: string) => boolean,
 ): Body {
-  const { keys, ops, program, valueBytesMax, commitMs = 0 } = options
+  const { keys, ops, program, onlyOverwrites, valueBytesMax, commitMs = 0 } = options
   const steps = ops.map((operation) => {
     const step = stepOf(operation.op, operation, settings, random)
     return mayHaveLost(options.bucket, operation.key) ? withTombstone(step) : step
@@ -52,10 +52,11 @@ export function bodyOf(
   const mayWrite = program !== undefined || !ops.every(isReading)
   // A retry of a transaction that only reads must get values, so it just runs again.
   const token = mayWrite ? tokenOf(options) : null
+  const readByOps = ops.filter(({ op }) => op === 'get' || op === 'increment').map(({ key }) => key)
   let results: StepResult[] = []
   return {
     keys,
-    reads: new Set(program ? keys : ops.filter(({ op }) => op === 'get' || op === 'increment').map(({ key }) => key)),
+    reads: new Set(program && !onlyOverwrites ? keys : readByOps),
     checks: new Set(ops.filter(({ op }) => op === 'check').map(({ key }) => key)),
     mayWrite,
     mayAddData: program !== undefined || ops.some(({ op }) => op === 'put' || op === 'increment'),

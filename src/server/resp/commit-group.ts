@@ -29,6 +29,8 @@ export interface Commit {
    * concurrently. Only the last call counts.
    */
   readonly program: (source: CellSource, nowMs: number) => Promise<Cells>
+  /** See `TransactOptions`. */
+  readonly onlyOverwrites?: boolean | undefined
 }
 
 export type CommitDeps = Pick<Shared, 'service' | 'limits'>
@@ -44,10 +46,12 @@ export function requestOf(target: Target, endsAt: number): TransactRequest & { r
   return { ...target, timeoutMs, commitMs: COMMIT_MS, arrivedBeforeDrain: true }
 }
 
-export async function commitAlone({ target, keys, endsAt, program }: Commit, { service }: CommitDeps): Promise<void> {
+export async function commitAlone(commit: Commit, { service }: CommitDeps): Promise<void> {
+  const { target, keys, endsAt, program, onlyOverwrites } = commit
   const outcome = await service.call('transact', {
     ...requestOf(target, endsAt),
     keys,
+    onlyOverwrites,
     program: (cells, nowMs) => program({ read: () => cells }, nowMs),
   })
   if (outcome.type !== 'committed') throw errorOf(outcome)
@@ -96,6 +100,7 @@ export class CommitGroup {
       // The group waits for locks for half of the time, and leaves the rest to members that must then commit alone.
       commitMs: COMMIT_MS + Math.ceil((request.timeoutMs - COMMIT_MS) / 2),
       keys: [anchor, ...members.flatMap(({ keys }) => keys)],
+      onlyOverwrites: members.every(({ onlyOverwrites }) => onlyOverwrites),
       program: (cells, nowMs) => this.#runAll(cells, nowMs),
     })
     if (outcome.type === 'committed') return true

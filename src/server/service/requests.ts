@@ -192,6 +192,8 @@ export interface TransactRequest
   readonly keys?: readonly string[]
   readonly program?: TransactionProgram
   /** See `TransactOptions`. */
+  readonly onlyOverwrites?: boolean | undefined
+  /** See `TransactOptions`. */
   readonly commitMs?: number
 }
 

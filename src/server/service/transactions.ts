@@ -44,7 +44,7 @@ export function transactOptions(
   deps: Deps,
   optionsOf: (single: SingleRequest) => KeyOptions | OperationResult,
 ): TransactOptions | TransactionTooLarge | Rejected {
-  const { principal, bucket, ops: requested = [], program, commitMs, arrivedBeforeDrain } = request
+  const { principal, bucket, ops: requested = [], program, onlyOverwrites, commitMs, arrivedBeforeDrain } = request
   const { valueBytesMax } = deps.limits
   const mayWrite = program !== undefined || !requested.every(isReading)
   const keys = [...new Set(request.keys ?? requested.map(({ key }) => key))].sort()
@@ -75,7 +75,7 @@ export function transactOptions(
   const [key] = keys
   return key === undefined
     ? NO_KEYS
-    : { bucket, key, keys, ops, valueBytesMax, commitMs, timeoutMs: 0, ...(program && { program }) }
+    : { bucket, key, keys, ops, valueBytesMax, commitMs, timeoutMs: 0, ...(program && { program, onlyOverwrites }) }
 }
 
 export function transactResult(

@@ -77,6 +77,28 @@ it('lets one of the clients succeed that race with WATCH, MSETNX or RENAME', asy
   expect(await clients[0]?.send('EXISTS', ...range(6).flatMap((at) => [`own:${at}`, `taken:${at}`]))).toBe(':2')
 })
 
+it('leaves the keys of one MSET when several race, and fails none of them', async () => {
+  const clients = await Promise.all(range(9).map((node) => clientOf(node)))
+  for (const round of range(8)) {
+    const keys = range(4).map((at) => `raced:${round % 2}:${at}`)
+    const replies = clients.map((client, at) => client.send('MSET', ...keys.flatMap((key) => [key, at])))
+    expect(await Promise.all(replies)).toEqual(clients.map(() => '+OK'))
+    const [, ...values] = (await clients[0]?.send('MGET', ...keys)) as string[]
+    expect(new Set(values).size).toBe(1)
+  }
+})
+
+it('runs an MSET whose keys, new values or old values are too large for a transaction', async () => {
+  const client = await clientOf(0)
+  const mset = (count: number, value: string): Promise<Wire> =>
+    client.send('MSET', ...range(count).flatMap((at) => [`large:${at}`, value]))
+  const largest = 'b'.repeat(2 ** 20)
+  expect([await mset(257, 'a'), await mset(2, largest)]).toEqual(['+OK', '+OK'])
+  for (const at of range(15)) expect(await client.send('SET', `large:${at + 2}`, largest)).toBe('+OK')
+  expect(await mset(17, 'c')).toBe('+OK')
+  expect(await client.send('MGET', 'large:16', 'large:256')).toEqual(['*2', '$c', '$a'])
+})
+
 it.each([
   ['a key that was set and deleted', ['SET w2 1', 'DEL w2'], ['*-1']],
   ['a transaction that set and deleted it', ['MULTI', 'SET w2 1', 'DEL w2 w3', 'EXEC'], ['*-1']],

@@ -139,7 +139,7 @@ function foundResult({ space }: ResultScope, asked: Asked, resolves: boolean, fo
     return { status: 300, context, etag, siblingCount, siblings }
   }
   switch (
-    judgeConditions(conditions, { etag: found.etag, aliases, lastModifiedMs: 0, isUnchangedSince: () => false })
+    judgeConditions(conditions, { etag: found.etag, aliases, isUnchangedSince: () => false })
   ) {
     case 'send': {
       const version = newestOf(versions)

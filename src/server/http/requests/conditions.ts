@@ -37,7 +37,6 @@ export interface Validators {
   readonly etag: string
   /** Maps the entity tags of duplicate write attempts to the canonical tag. */
   readonly aliases?: ReadonlyMap<string, string> | undefined
-  readonly lastModifiedMs: number
   /** Whether the resource is known not to have changed after the second of this HTTP date. */
   readonly isUnchangedSince: (dateMs: number) => boolean
 }

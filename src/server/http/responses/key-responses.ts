@@ -142,7 +142,6 @@ function foundResponse(
   const validators = {
     etag,
     aliases,
-    lastModifiedMs: modifiedMs,
     isUnchangedSince: (dateMs: number) =>
       isUnchangedSince(dateMs, node.getBucket(request.params.bucket).settings.conflict, modifiedMs, node.nowMs()),
   }

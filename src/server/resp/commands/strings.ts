@@ -176,11 +176,11 @@ function mget([, ...keys]: Words): CommandPlan {
 
 function mset(words: Words, context: Context): CommandPlan {
   if (words.length % 2 === 0) throw wrongArity('mset')
-  const operations = Array.from({ length: words.length >> 1 }, (_, index) => ({
-    key: keyOf(words[2 * index + 1]),
-    steps: [putOf(contentOf(words[2 * index + 2], context))],
-  }))
-  return { operations, reply: () => OK }
+  if (words.length === 3) return set(words, context)
+  // A key that is repeated gets only its last value, so that no reader sees the others.
+  const contents = new Map<string, Content>()
+  for (let at = 1; at < words.length; at += 2) contents.set(keyOf(words[at]), contentOf(words[at + 1], context))
+  return { operations: Array.from(contents, ([key, content]) => ({ key, steps: [putOf(content)] })), reply: () => OK }
 }
 
 export const STRING_COMMANDS: Readonly<Record<string, KeyCommand>> = {
@@ -196,7 +196,7 @@ export const STRING_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   getex: writing(-2, getex),
   getdel: writing(2, (words) => afterGet(words, DELETE, 'GETDEL')),
   mget: { ...reading(-2, mget), keyStep: 1 },
-  mset: { ...writing(-3, mset), keyStep: 2 },
+  mset: { ...writing(-3, mset), keyStep: 2, onlyOverwrites: true },
   incr: counting(2, () => 1n),
   decr: counting(2, () => -1n),
   incrby: counting(3, (words) => integerOf(words[2])),
