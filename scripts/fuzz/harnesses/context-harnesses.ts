@@ -288,10 +288,7 @@ const etags: Harness = harness<ReturnType<typeof parseEntityTags>>({
   isDeclared: isRefused,
   read: (bytes) => {
     const text = fieldText(bytes)
-    judgeConditions(
-      { 'if-none-match': text, 'if-match': text },
-      { etag: 'a', isUnchangedSince: () => true },
-    )
+    judgeConditions({ 'if-none-match': text, 'if-match': text }, { etag: 'a', isUnchangedSince: () => true })
     judgeConditions({ 'if-modified-since': text }, { etag: 'a', isUnchangedSince: () => true })
     const tokens = parseEntityTags(text)
     if (tokens === null) throw new Refused('invalid entity tags')

@@ -104,9 +104,12 @@ describe('the deletion of a key', () => {
     expect(await value()).toBe('kept')
   })
 
-  test.each(['', 'null', '{ }\n'])('passes with its own and incidental parameters, and the body %j', async (payload) => {
-    expect((await remove(`${STOCK}?w=1&n=3&_=1&requestId=a`, payload)).statusCode).toBe(204)
-  })
+  test.each(['', 'null', '{ }\n'])(
+    'passes with its own and incidental parameters, and the body %j',
+    async (payload) => {
+      expect((await remove(`${STOCK}?w=1&n=3&_=1&requestId=a`, payload)).statusCode).toBe(204)
+    },
+  )
 
   test('passes in a batch with inherited options and null fields', async () => {
     const answer = await post('/v1/batch?ttl=1h', { ...IN_BATCH, remove: null, w: 1 })

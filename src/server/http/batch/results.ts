@@ -138,9 +138,7 @@ function foundResult({ space }: ResultScope, asked: Asked, resolves: boolean, fo
     const siblings = describeSiblings(request.bucket, request.key, versions, Infinity, space.format.valueField)
     return { status: 300, context, etag, siblingCount, siblings }
   }
-  switch (
-    judgeConditions(conditions, { etag: found.etag, aliases, isUnchangedSince: () => false })
-  ) {
+  switch (judgeConditions(conditions, { etag: found.etag, aliases, isUnchangedSince: () => false })) {
     case 'send': {
       const version = newestOf(versions)
       const { bytes } = version.content
@@ -196,7 +194,7 @@ export function updateResult(scope: ResultScope, asked: Asked, outcome: UpdateRe
   if (outcome.type !== 'updated') return failureResult(scope, asked, outcome)
   const { body, created, context, etag, expiresAtMs } = outcome
   const result: Result = { status: 200, created }
-  if (body.length <= UPDATED_VALUE_BYTES_MAX) 
+  if (body.length <= UPDATED_VALUE_BYTES_MAX)
     Object.assign(result, scope.space.format.parseStored(Buffer.from(body).toString()))
   addWritten(result, context, etag, expiresAtMs)
   return withReceipt(result, scope, asked, outcome)

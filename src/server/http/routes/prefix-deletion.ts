@@ -59,7 +59,8 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
     operationId: 'deletePrefix',
     description:
       'Repeat the request with each `cursor` until that is null. Every strict write from before the first page is then gone. It is not atomic: each key gets an ordinary delete. Fallbacks never count, and `r` and `w` can only raise the quorums that this takes. An error has the `cursor` from which to go on. The client’s transaction records are skipped, unless the prefix begins with `~quorate/`. In a Redis database, a binary key is matched by its bytes. Unknown query parameters are refused, except for those that clients and proxies add by themselves.',
-    ifNarrowed: 'it deletes all keys that begin with ?prefix=, and ?dryRun=true only counts them. If the prefix has a character such as &, percent-encode it, as curl -G --data-urlencode does',
+    ifNarrowed:
+      'it deletes all keys that begin with ?prefix=, and ?dryRun=true only counts them. If the prefix has a character such as &, percent-encode it, as curl -G --data-urlencode does',
     params: BucketPath,
     querystring: PrefixQuery,
     headers: Type.Object(schemasOf('delete-prefix', 'header')),
