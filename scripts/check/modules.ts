@@ -112,7 +112,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   storage: { values: ['ports', 'core'], types: ['telemetry'] },
   replica: { values: ['storage', 'export-record', ...LOWER] },
   cluster: { values: ['link', 'storage', ...LOWER], types: ['telemetry'] },
-  coordinator: { values: ['replica', 'link', ...LOWER], types: ['export-record'] },
+  coordinator: { values: ['replica', 'link', 'semaphore', ...LOWER], types: ['export-record'] },
   'key-commands': { values: LOWER },
   atomic: { values: ['key-commands', 'coordinator', ...LOWER], types: ['replica', 'storage'] },
   snapshots: {

@@ -138,6 +138,8 @@ const atomicReply: Arbitrary<AtomicReply> = fc.oneof(
   }),
 )
 
+const turnRequest = fc.record({ timestamp: amount, holdMs: uint, waitMs: uint })
+
 const request: Arbitrary<Request> = fc.oneof(
   fc
     .record({
@@ -157,19 +159,32 @@ const request: Arbitrary<Request> = fc.oneof(
         fc.constant(write),
         binary.map((mergedAway) => ({ ...write, mergedAway })),
         fc.constant({ ...write, relaxesLimits: true }),
+        amount.map((turn) => ({ ...write, turn })),
+      ),
+    ),
+  fc
+    .record({
+      type: fc.constant('read' as const),
+      bucket,
+      key,
+      partition: uint,
+      expectDigest: orNull(label),
+      mustInclude: orNull(binary),
+      fallback: fc.boolean(),
+      membersDigest: label,
+      settingsVersion: amount,
+    })
+    .chain((read) =>
+      fc.oneof(
+        fc.constant(read),
+        turnRequest.map((turn) => ({ ...read, turn })),
       ),
     ),
   fc.record({
-    type: fc.constant('read' as const),
-    bucket,
-    key,
-    partition: uint,
-    expectDigest: orNull(label),
-    mustInclude: orNull(binary),
-    fallback: fc.boolean(),
-    membersDigest: label,
-    settingsVersion: amount,
+    type: fc.constant('end-turns' as const),
+    turns: fc.array(fc.record({ bucket, key, timestamp: amount })),
   }),
+  fc.record({ type: fc.constant('turn-outcome' as const), token: label }),
   fc.record({
     type: fc.constant('list' as const),
     bucket,
@@ -308,25 +323,39 @@ const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('floor' as const), bucket: orNull(bucket), floor: orNull(whole) }),
   fc.record({ type: fc.constant('vitals' as const), withRefused: fc.constant(true) }, { requiredKeys: ['type'] }),
   fc.record({ type: fc.constant('read-batch' as const), ...batch, expectDigests: fc.array(orNull(label)) }),
-  fc.record({
-    type: fc.constant('read-batch' as const),
-    ...batch,
-    expectDigests: fc.array(orNull(label)),
-    extension: fc.record({ ...traced, expectDots: binary, isPaxosRead: fc.boolean() }),
-  }),
+  fc
+    .record({
+      type: fc.constant('read-batch' as const),
+      ...batch,
+      expectDigests: fc.array(orNull(label)),
+      extension: fc.record({ ...traced, expectDots: binary, isPaxosRead: fc.boolean() }),
+    })
+    .chain((reads) =>
+      fc.oneof(
+        fc.constant(reads),
+        fc.array(orNull(turnRequest)).map((turns) => ({ ...reads, turns })),
+      ),
+    ),
   fc.record({
     type: fc.constant('write-batch' as const),
     ...batch,
     durable: fc.boolean(),
     keyStates: fc.array(binary),
   }),
-  fc.record({
-    type: fc.constant('write-batch' as const),
-    ...batch,
-    durable: fc.boolean(),
-    keyStates: fc.array(binary),
-    extension: fc.record(traced),
-  }),
+  fc
+    .record({
+      type: fc.constant('write-batch' as const),
+      ...batch,
+      durable: fc.boolean(),
+      keyStates: fc.array(binary),
+      extension: fc.record(traced),
+    })
+    .chain((writes) =>
+      fc.oneof(
+        fc.constant(writes),
+        fc.array(orNull(amount)).map((turns) => ({ ...writes, turns })),
+      ),
+    ),
   fc.record({
     type: fc.constant('lease' as const),
     bucket,
@@ -704,6 +733,8 @@ const reply: Arbitrary<Reply> = fc.oneof(
   }),
   { arbitrary: atomicReply, weight: 3 },
   fc.record({ type: fc.constant('atomic-batch' as const), results: fc.array(orNull(atomicReply), { maxLength: 5 }) }),
+  fc.record({ type: fc.constant('end-turns' as const) }),
+  fc.record({ type: fc.constant('turn-outcome' as const), wasStored: fc.boolean() }),
   fc.record({ type: fc.constant('lease' as const), isTaken: fc.boolean() }),
   fc.record({ type: fc.constant('placements' as const), placements: fc.array(binary, { maxLength: 5 }) }),
   fc.record(

@@ -588,6 +588,24 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'every-writer-has-the-turn',
+    guarantee: 'G27',
+    edits: [
+      edit('dynamo/replica/turns.ts', 'if (this.#heldBy(id, member, timestamp)) return true', 'return true'),
+      edit('dynamo/replica/turns.ts', 'held !== undefined && greatestTimestamp(versions) >= held.floor', 'true'),
+    ],
+  },
+  {
+    name: 'lapsed-turn-is-honoured',
+    guarantee: 'G27',
+    edits: [edit('dynamo/replica/turns.ts', 'held !== undefined && greatestTimestamp(versions) >= held.floor', 'true')],
+  },
+  {
+    name: 'retry-trusts-any-attempt',
+    guarantee: 'G27',
+    edits: [edit('dynamo/coordinator/write/conditional-writes.ts', 'return isProven(answers)', 'return true')],
+  },
+  {
     name: 'evicted-writes-not-synced',
     guarantee: 'G1, G18',
     needs: fault('missed-eviction'),

@@ -21,6 +21,8 @@ export const NAMED_TESTS: Readonly<Record<string, string>> = {
   'purge-precedes-its-watermarks': `${SCENARIOS}/damage/restored-volumes.test.ts`,
   'verdict-is-not-stored': `${SCENARIOS}/damage/old-copies.test.ts`,
   'verdict-is-not-told': `${SCENARIOS}/damage/old-copies.test.ts`,
+  'lapsed-turn-is-honoured': `${SCENARIOS}/keys/conditional-writes.test.ts`,
+  'retry-trusts-any-attempt': `${SCENARIOS}/keys/conditional-writes.test.ts`,
   'expiry-not-recorded': `${SCENARIOS}/time/clock-steps.test.ts`,
   'writes-follow-a-deletion': `${SCENARIOS}/buckets/bucket-deletion.test.ts`,
   'deleted-records-stay': `${SCENARIOS}/buckets/bucket-deletion.test.ts`,

@@ -10,7 +10,7 @@ export const PARTITION_ONLY_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'dynamo/coordinator/plan.ts',
-        'const r = options.r === undefined ? bucketR :',
+        'const r = options.r === undefined ? defaultR(options, bucketR, n) :',
         'const r = options.r === undefined ? 1 :',
       ),
     ],
@@ -88,6 +88,7 @@ const CAUGHT_BY: Readonly<Record<string, readonly string[]>> = {
   deletes: ['deletion-collected-without-proof', 'purge-ignores-lagging-replicas'],
   durability: ['hints-only-in-memory', 'acknowledged-before-sync'],
   atomic: ['atomic-sloppy-quorum', 'atomic-increment-counts-twice', 'atomic-read-asks-one-replica'],
+  conditions: ['every-writer-has-the-turn'],
   counters: ['counter-merge-keeps-one-side'],
   'monotonic-reads': ['no-write-back', 'fast-path-ignores-disagreement'],
   'failed-writes': ['time-out-reported-as-not-applied'],

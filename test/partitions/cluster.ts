@@ -18,6 +18,8 @@ export interface Found {
   /** The siblings. There are none if the key was not found. */
   readonly values: readonly string[]
   readonly context: string | undefined
+  /** Null if the key was not found. */
+  readonly etag: string | null
 }
 
 export interface Stored {
@@ -32,6 +34,8 @@ export interface Cluster extends Machines {
   readonly primaries: readonly string[]
   get(through: string, r?: 'all'): Promise<Found | null>
   put(through: string, value: string, context?: string, ttlMs?: number): Promise<Stored | null>
+  /** Writes only if the key has this ETag, or with null if it has no value. Resolves with whether that passed. */
+  putIf(through: string, value: string, etag: string | null): Promise<boolean>
   delete(through: string, context?: string): Promise<boolean>
   /** Adds 1, and resolves with the sum. */
   increment(through: string): Promise<number | null>

@@ -47,7 +47,7 @@ test.for(PROPERTIES)(
 test('the schedules have every kind of step, and every node coordinates', () => {
   const steps = PROPERTIES.flatMap(({ schedules }) => fc.sample(schedules, 100)).flatMap((schedule) => schedule.steps)
   expect([...new Set(steps.map((step) => step.do))].sort().join(' ')).toBe(
-    'burst cut delete get heal increment isolate kill power-cut put restart retry split wait',
+    'burst cut delete get heal increment isolate kill power-cut put race restart retry split wait',
   )
   expect(new Set(steps.flatMap((step) => ('through' in step ? [step.through] : []))).size).toBe(7)
 })

@@ -235,6 +235,27 @@ export const PROPERTIES: readonly Property[] = [
     },
   },
   {
+    name: 'conditions',
+    statement:
+      'Of the writes with one condition at most one passes, and only on a side with a majority of the replicas',
+    schedules: new Schedules({
+      conflict: ['siblings', 'lww'],
+      r: ['quorum', 1],
+      w: ['quorum'],
+      sloppy: [true],
+      steps: { race: 6, put: 1, ...OUTAGES, heal: 4 },
+      length: 10,
+    }),
+    check(trial) {
+      const passed = trial.races.flatMap(({ etag, winners }) => winners.map(() => etag))
+      trial.expect(new Set(passed).size === passed.length, 'no condition passes twice')
+      for (const { name, side, winners } of trial.races) {
+        const isInMinority = trial.primariesIn(side) <= trial.cluster.primaries.length / 2
+        if (isInMinority) trial.expect(!winners.some((node) => side.includes(node)), `race ${name} fails on its side`)
+      }
+    },
+  },
+  {
     name: 'counters',
     statement: 'Each side that has a replica of a counter keeps counting, and the sides add up',
     schedules: new Schedules({ conflict: ['counter'], sloppy: [true], steps: { increment: 6, ...SPLITS }, length: 8 }),

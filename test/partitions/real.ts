@@ -87,7 +87,9 @@ export class RealCluster implements Cluster {
   async get(through: string, r?: 'all'): Promise<Found | null> {
     const headers = r ? { 'quorate-r': r, 'quorate-sloppy': 'false' } : {}
     const answer = await this.#onKey(through, { headers })
-    return answer && { values: valuesOf(answer), context: answer.headers.get('quorate-context') ?? undefined }
+    if (!answer) return null
+    const context = answer.headers.get('quorate-context') ?? undefined
+    return { values: valuesOf(answer), context, etag: answer.headers.get('etag') }
   }
 
   async put(through: string, value: string, context?: string): Promise<Stored | null> {
@@ -97,6 +99,12 @@ export class RealCluster implements Cluster {
     if (!answer || !version) return null
     const [, guarantee = 'missing'] = /guarantee="(\w+)"/.exec(answer.headers.get('quorate-receipt') ?? '') ?? []
     return { version, guarantee: performance.now() - startedAt < LATE_MS ? guarantee : null }
+  }
+
+  async putIf(through: string, value: string, etag: string | null): Promise<boolean> {
+    const headers = etag === null ? { 'if-none-match': '*' } : { 'if-match': etag }
+    const answer = await this.#onKey(through, { method: 'PUT', body: value, headers })
+    return answer !== null && answer.status < 300
   }
 
   async delete(through: string, context?: string): Promise<boolean> {
@@ -135,7 +143,10 @@ export class RealCluster implements Cluster {
   async #onKey(node: string, init: RequestInit, suffix = ''): Promise<Answer | null> {
     const answer = await this.#send(node, `kv/${this.#key}${suffix}?timeout=20s`, init).catch(() => null)
     if (answer === null || answer.status === 503) return null
-    assert(answer.status <= 300 || answer.status === 404, `${node} answered ${answer.status} ${answer.text}`)
+    assert(
+      answer.status <= 300 || [404, 412].includes(answer.status),
+      `${node} answered ${answer.status} ${answer.text}`,
+    )
     return answer
   }
 

@@ -20,8 +20,11 @@ export interface Settings {
 }
 
 export interface Request {
-  /** A burst sends one idempotent put through several nodes at once, and a retry sends it again. */
-  readonly do: 'put' | 'get' | 'delete' | 'increment' | 'burst' | 'retry'
+  /**
+   * A burst sends one idempotent put through several nodes at once, and a retry sends it again. A race reads the key,
+   * and then writes it through all running nodes at once, on the condition that it is unchanged.
+   */
+  readonly do: 'put' | 'get' | 'delete' | 'increment' | 'burst' | 'retry' | 'race'
   readonly client: (typeof CLIENTS)[number]
   readonly key: string
   /** The coordinator. */

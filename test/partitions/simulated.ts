@@ -187,9 +187,10 @@ class SimulatedStore extends SimulatedMachines implements Cluster {
     if (outcome?.type !== 'found' && outcome?.type !== 'not-found') return null
     const versions = outcome.type === 'found' ? outcome.versions : []
     const values = versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString())
-    if (!outcome.context) return { values, context: undefined }
+    const etag = outcome.type === 'found' ? outcome.etag : null
+    if (!outcome.context) return { values, context: undefined, etag }
     this.#contexts.push(outcome.context)
-    return { values, context: String(this.#contexts.length - 1) }
+    return { values, context: String(this.#contexts.length - 1), etag }
   }
 
   async put(through: string, value: string, context?: string, ttlMs?: number): Promise<Stored | null> {
@@ -198,6 +199,12 @@ class SimulatedStore extends SimulatedMachines implements Cluster {
     const outcome = await this.#ask(through, (node) => node.put(options))
     if (outcome?.type !== 'stored') return null
     return { version: formatDot(outcome.version), guarantee: outcome.receipt.guarantee }
+  }
+
+  async putIf(through: string, value: string, etag: string | null): Promise<boolean> {
+    const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(value) }
+    const precondition = etag === null ? ({ type: 'none' } as const) : ({ type: 'match', etags: [etag] } as const)
+    return (await this.#ask(through, (node) => node.put({ ...TARGET, content, precondition })))?.type === 'stored'
   }
 
   async delete(through: string, context?: string): Promise<boolean> {

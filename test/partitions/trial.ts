@@ -40,6 +40,8 @@ export class Trial {
   readonly reads: (Operation & Cart & { readonly after: readonly Put[] })[] = []
   /** The increments, and the reads of an atomic bucket, each with the sum that it returned or null if it failed. */
   readonly sums: (Operation & { readonly sum: number | null })[] = []
+  /** The races, each with the ETag of its condition, and the coordinators whose writes passed. */
+  readonly races: (Operation & { readonly etag: string | null; readonly winners: readonly string[] })[] = []
   /** The values that the contexts of acknowledged deletes covered. */
   readonly deleted: string[] = []
   /** How many expectations were tested. A property that tests none proves nothing. */
@@ -171,6 +173,15 @@ export class Trial {
         if (!found || !(await this.cluster.delete(through, found.context))) return null
         this.deleted.push(...found.values)
         return `deleted ${formatValues(found)}`
+      }
+      case 'race': {
+        const found = await this.cluster.get(through)
+        if (!found) return null
+        const { running } = this.#player.model
+        const passed = await Promise.all(running.map((node) => this.cluster.putIf(node, operation.name, found.etag)))
+        const winners = running.filter((_, at) => passed[at])
+        this.races.push({ ...operation, etag: found.etag, winners })
+        return `passed through ${winners.join(' and ') || 'no node'}`
       }
       case 'increment': {
         const sum = await this.cluster.increment(through)

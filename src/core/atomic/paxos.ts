@@ -4,6 +4,7 @@
 // A ballot is a plain number. An acceptor promises only a ballot above all that it has promised, so at most one
 // proposer gets a majority for any number, and ballots need no tie-break.
 
+import { hasMajorityOf } from '../quorum/level.ts'
 import { hybridFromMs } from '../causality/hybrid-clock.ts'
 import type { Primaries } from '../ring/ring.ts'
 
@@ -58,13 +59,7 @@ export function majorityOf(count: number): number {
 
 /** During a membership change, a quorum is a majority of the old and a majority of the new primary replicas. */
 export function isQuorum({ readers, others }: Primaries, counts: (member: string) => boolean): boolean {
-  return isMajority(readers, counts) && (others === null || isMajority(others, counts))
-}
-
-function isMajority(members: readonly string[], counts: (member: string) => boolean): boolean {
-  let count = 0
-  for (const member of members) if (counts(member)) count++
-  return count >= majorityOf(members.length)
+  return hasMajorityOf(readers, counts) && (others === null || hasMajorityOf(others, counts))
 }
 
 /** The proposal that an acceptor reports. */

@@ -22,6 +22,12 @@ export function effectiveQuorum(level: Level, n: number): number {
   return resolved === 'bad-quorum' ? n : resolved
 }
 
+export function hasMajorityOf(members: readonly string[], counts: (member: string) => boolean): boolean {
+  let count = 0
+  for (const member of members) if (counts(member)) count++
+  return 2 * count > members.length
+}
+
 /**
  * Returns a level that needs no more replicas than `a` and no more than `b`, at every effective N up to `n`. Returns
  * `a` if both qualify.

@@ -8,7 +8,7 @@ import type { KeyName } from '../../core/ring/partition.ts'
 import type { Ring } from '../../core/ring/ring.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
-import type { Failure, KeyOptions, Receipt } from './operations.ts'
+import type { Failure, KeyOptions, PutOptions, Receipt } from './operations.ts'
 import { OverdueMembers } from './overdue-members.ts'
 
 export interface KeyPlan {
@@ -116,7 +116,7 @@ export function planFor(
   const n = primaries.length
   const bucketR = effectiveQuorum(settings.r, n)
   const bucketW = effectiveQuorum(settings.w, n)
-  const r = options.r === undefined ? bucketR : resolveQuorum(options.r, n)
+  const r = options.r === undefined ? defaultR(options, bucketR, n) : resolveQuorum(options.r, n)
   const w = options.w === undefined ? bucketW : resolveQuorum(options.w, n)
   if (r === 'bad-quorum' || w === 'bad-quorum') {
     const asked = r === 'bad-quorum' ? `R=${options.r}` : `W=${options.w}`
@@ -150,11 +150,17 @@ export function planFor(
   }
 }
 
+/** A condition is checked against a majority at least. */
+function defaultR(options: KeyOptions & Pick<PutOptions, 'precondition'>, bucketR: number, n: number): number {
+  return options.precondition === undefined ? bucketR : Math.max(bucketR, effectiveQuorum('quorum', n))
+}
+
 /**
  * Computes `KeyPlan.others`. R and W are capped at the number of these primaries, because the request was validated
  * against the layout that serves reads.
  */
-function otherPrimaries(primaries: readonly string[], { r, w }: KeyOptions, settings: BucketSettings): OtherPrimaries {
+function otherPrimaries(primaries: readonly string[], options: KeyOptions, settings: BucketSettings): OtherPrimaries {
+  const { r, w } = options
   const n = primaries.length
   const bucketR = effectiveQuorum(settings.r, n)
   const bucketW = effectiveQuorum(settings.w, n)
@@ -162,7 +168,7 @@ function otherPrimaries(primaries: readonly string[], { r, w }: KeyOptions, sett
     primaries,
     bucketR,
     bucketW,
-    r: r === undefined ? bucketR : effectiveQuorum(r, n),
+    r: r === undefined ? defaultR(options, bucketR, n) : effectiveQuorum(r, n),
     w: w === undefined ? bucketW : effectiveQuorum(w, n),
   }
 }

@@ -15,6 +15,7 @@ import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-v
 import { type KeyName, type PartitionId, replicationOf } from '../../core/ring/partition.ts'
 import { QuorateError } from '../../errors.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
+import { PASSED, type TurnRequest } from '../../support/protocol/turn-messages.ts'
 import type { Storage } from '../storage/storage.ts'
 import type {
   LoadOptions,
@@ -26,6 +27,7 @@ import type {
   WriteOptions,
   WriteResult,
 } from './replica.ts'
+import type { Turns } from './turns.ts'
 import { bringsValue } from './write-limits.ts'
 import type { PriorState, Written } from './write-reply.ts'
 
@@ -37,6 +39,18 @@ export interface ConfigVersion {
 
 /** The options of a write or a hint. `budgetMs` is how long the caller will wait for the fsync. */
 type AdmissionOptions = Pick<WriteOptions, 'intent' | 'durable' | 'budgetMs' | 'relaxesLimits'>
+
+interface InTurn {
+  /** See `WriteRequest.turn`. */
+  readonly turn?: number | undefined
+}
+
+/** One of the writes of a batch. */
+interface KeyWrite extends InTurn {
+  readonly name: KeyName
+  readonly keyState: KeyState
+  readonly ignoresContext?: boolean
+}
 
 export interface Hinted extends PriorState {
   readonly type: 'hinted'
@@ -66,6 +80,7 @@ export type LocalReadResult =
 // Shared between answers, which are never mutated.
 const NO_PRIOR_STATE: PriorState = { hadLiveValue: false, siblings: 0 }
 const NOTHING_MISSING: DotSet = DotSet.empty()
+const NO_TURN: Refused = { type: 'refused', reason: 'no-turn' }
 
 export class ReplicaService {
   readonly #clusterView: () => ClusterView | null
@@ -100,6 +115,10 @@ export class ReplicaService {
     return durability === 'memory' && this.#isResyncing(partition)
   }
 
+  get turns(): Turns {
+    return this.#replica.turns
+  }
+
   get isFull(): boolean {
     return this.#storage.space.isFull
   }
@@ -113,19 +132,19 @@ export class ReplicaService {
     name: KeyName,
     keyState: KeyState,
     configVersion: ConfigVersion,
-    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway'>,
+    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway'> & InTurn,
   ): WriteResult | Promise<WriteResult> {
     const admitted = this.#admit(name, configVersion)
-    return admitted.type === 'refused' ? admitted : this.#write(admitted, requester, name, keyState, options)
+    return admitted.type === 'refused'
+      ? admitted
+      : this.#write(admitted, requester, { name, keyState, turn: options.turn }, options)
   }
 
   #write(
     admitted: Admitted,
     requester: string,
-    name: KeyName,
-    keyState: KeyState,
+    { name, keyState, turn, ignoresContext = false }: KeyWrite,
     options: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'momentOfBatch'>,
-    ignoresContext: boolean = false,
   ): WriteResult | Promise<WriteResult> {
     const { intent, durable, budgetMs = Infinity, mergedAway, momentOfBatch } = options
     const { settings, clusterView } = admitted
@@ -134,6 +153,8 @@ export class ReplicaService {
     if (this.#storage.writeObstacle) return { type: 'refused', reason: 'not-serving' }
     if (isOfOtherMode(settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
     if (this.#isTooLate(name, keyState, intent, clusterView)) return { type: 'refused', reason: 'too-late' }
+    const needsTurn = turn !== undefined && turn !== PASSED
+    if (needsTurn && !this.turns.admits(name, requester, turn, keyState.versions)) return NO_TURN
     const result = this.#replica.write(name, keyState, {
       intent,
       durable: durable && settings.durability === 'durable',
@@ -146,6 +167,8 @@ export class ReplicaService {
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(requester),
       momentOfBatch,
     })
+    if (turn !== undefined && (result instanceof Promise || result.type === 'written'))
+      this.turns.noteStored(name, requester, turn, keyState.versions)
     if (this.#mayMissRollover() && keyState.versions.length > 0)
       return result instanceof Promise ? result.then(asNotStrict) : asNotStrict(result)
     if (this.isResyncing(name.partition, settings))
@@ -159,7 +182,7 @@ export class ReplicaService {
    */
   writeAll(
     requester: string,
-    writes: readonly { readonly name: KeyName; readonly keyState: KeyState; readonly ignoresContext?: boolean }[],
+    writes: readonly KeyWrite[],
     configVersion: ConfigVersion,
     { durable, budgetMs = Infinity }: Omit<AdmissionOptions, 'intent'>,
   ): (Written | null)[] | Promise<(Written | null)[]> {
@@ -168,10 +191,10 @@ export class ReplicaService {
     const momentOfBatch = this.#replica.checks.moment()
     if (admitted.type === 'refused' || momentOfBatch.isFull) return writes.map(() => null)
     const options = { intent: 'client', durable, budgetMs, momentOfBatch } as const
-    const results = writes.map(({ name, keyState, ignoresContext }) => {
+    const results = writes.map((write) => {
       try {
-        if (this.#whyNotKey(admitted, name) !== null) return null
-        const result = this.#write(admitted, requester, name, keyState, options, ignoresContext)
+        if (this.#whyNotKey(admitted, write.name) !== null) return null
+        const result = this.#write(admitted, requester, write, options)
         return 'stored' in result ? result : null
       } catch (error) {
         // Nothing changed for this key. Throwing would refuse the whole batch, including the keys already written.
@@ -241,6 +264,23 @@ export class ReplicaService {
     return localRead instanceof Promise
       ? localRead.then((seen) => localReadResult(seen, missing, resyncing))
       : localReadResult(localRead, missing, resyncing)
+  }
+
+  /** Gives the key's turn to the requester, and then reads the record as `localRead` does. */
+  readInTurn(
+    requester: string,
+    name: KeyName,
+    configVersion: ConfigVersion,
+    turn: TurnRequest,
+    budgetMs: number,
+    load?: LoadOptions,
+  ): LocalReadResult | Promise<LocalReadResult> {
+    const admitted = this.#admit(name, configVersion)
+    if (admitted.type === 'refused') return admitted
+    const read = (isTaken: boolean): LocalReadResult | Promise<LocalReadResult> =>
+      isTaken ? this.localRead(name, configVersion, null, budgetMs, load) : NO_TURN
+    const taken = this.turns.take(name, requester, turn)
+    return taken instanceof Promise ? taken.then(read) : read(taken)
   }
 
   /** Returns a reader that uses `Replica.peek`, valid until anything is awaited, or null if the bucket is refused. */

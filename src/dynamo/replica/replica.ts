@@ -34,6 +34,7 @@ import { Records } from './records.ts'
 import { ReplicaSync } from './replica-sync.ts'
 import { ReplyHolds } from './reply-holds.ts'
 import { SyncWaits } from './sync-waits.ts'
+import { Turns } from './turns.ts'
 import { type CheckOptions, type Moment, WriteChecks } from './write-checks.ts'
 import { loggedBytesOf, type ReplicaLimits } from './write-limits.ts'
 import { type Written, writtenOf } from './write-reply.ts'
@@ -123,6 +124,7 @@ export class Replica {
   readonly waits: SyncWaits
   /** Delays the replies about atomic buckets while a snapshot is being taken. */
   readonly holds: ReplyHolds = new ReplyHolds()
+  readonly turns: Turns
   readonly evictor: Evictor
   /** Called before a write, such as a read repair, removes versions that another replica has purged. */
   onAdoptedPurge: ((name: KeyName, dots: DotSet) => void) | null = null
@@ -146,6 +148,7 @@ export class Replica {
     this.sync = new ReplicaSync({ ...stored, limits, nowMs, peakTimeMs, isClockOff })
     this.maintenance = new Maintenance({ ...stored, bootstrap, clock })
     this.waits = new SyncWaits(storage, clock)
+    this.turns = new Turns(clock, limits.clockBoundMs)
     this.evictor = evictor
     this.#storage = storage
     this.#records = records

@@ -1,6 +1,7 @@
 // The coordinator's operations in counter, set and map buckets. A read shows the joined versions as one JSON value, so
 // listings, batches and caches need not know these types.
 
+import { idOf } from '../../core/ring/partition.ts'
 import { emptyResult, fits } from '../../dynamo/coordinator/answers.ts'
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
 import type {
@@ -28,7 +29,7 @@ import type { Counter } from '../../core/data-types/counter.ts'
 import { isMarker } from '../../core/data-types/data-type.ts'
 import { COUNTERS, deleting, type Kind, MAPS, SETS, updating } from './edits.ts'
 import { type IncrementDeps, Increments } from './increments.ts'
-import { keyIdOf, KeyWriter } from './key-writer.ts'
+import { KeyWriter } from './key-writer.ts'
 import { withinReach } from './quorums.ts'
 
 export class DataTypeCoordinator {
@@ -64,7 +65,7 @@ export class DataTypeCoordinator {
     if (outcome.type !== 'found') return outcome
     const { versions, removals, ...found } = outcome
     return this.#withWriter(plan, ({ kind, recent }) => {
-      const keyId = keyIdOf(options)
+      const keyId = idOf(options)
       const state = recent.keep(keyId, recent.decode(keyId, removals?.versions ?? versions, removals?.asOfMs ?? 0))
       const shown = shownVersion(kind, state, versions)
       const expiries = new Set(versions.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))

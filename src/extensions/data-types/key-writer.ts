@@ -45,7 +45,7 @@ import { compareByTimestamp, isLive, type Version } from '../../core/causality/v
 import type { Carrier } from '../../core/data-types/collection.ts'
 import { contentOf, DELETED_AT_MS, removedAtMsOf } from '../../core/data-types/data-type.ts'
 import { sparingExpired } from '../../core/data-types/expiry.ts'
-import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
+import { idOf, type KeyName, type PartitionId } from '../../core/ring/partition.ts'
 import type { Replica } from '../../dynamo/replica/replica.ts'
 import type { Edit, Kind } from './edits.ts'
 import { withinReach } from './quorums.ts'
@@ -139,7 +139,7 @@ export class KeyWriter<State> {
         resolve(outcome)
       },
     }
-    const id = keyIdOf(options)
+    const id = idOf(options)
     const queue = this.#queues.get(id)
     if (queue) queue.push(job)
     else background(this.#drain(id, [job]))
@@ -148,7 +148,7 @@ export class KeyWriter<State> {
 
   /** Resolves once the key's write that is under way has ended, if there is one. */
   async currentWrite(name: KeyName): Promise<void> {
-    await this.#writes.get(keyIdOf(name))
+    await this.#writes.get(idOf(name))
   }
 
   /** The actor of an increment that may still be on its way to others, without being in this node's own record. */
@@ -215,7 +215,7 @@ export class KeyWriter<State> {
     if (doubtsExpiry) known = unexpired
     const receipt = found.type === 'read' ? readReceipt(plan, found) : found.receipt
     const diagnostics = explanation === null ? { receipt } : { receipt, explain: explanation.entries }
-    const draft = this.#edit(keyIdOf(lead.options), jobs, known, fresh, carrier, diagnostics)
+    const draft = this.#edit(idOf(lead.options), jobs, known, fresh, carrier, diagnostics)
     if (draft.applied.size === 0) return
     const version = this.#versionOf(draft, known, carrier, partition)
     const keyState = writeKeyState(version, known.seen, [])
@@ -391,10 +391,6 @@ export class KeyWriter<State> {
     if (lastCount !== undefined && lastCount !== layoutCount) this.#deps.dotAllocator.renew(partition)
     this.#layoutCounts.set(partition, layoutCount)
   }
-}
-
-export function keyIdOf({ bucket, key }: Pick<KeyName, 'bucket' | 'key'>): string {
-  return `${bucket.length}:${bucket}${key}`
 }
 
 /**

@@ -373,15 +373,28 @@ export class Client {
     if (!key.quiet) await this.#witness(key, reader)
   }
 
-  /** A put with If-Match on the last ETag seen, or with If-None-Match. */
+  /** Writes through one or more coordinators at once, with If-Match on the last ETag seen, or with If-None-Match. */
   async #conditional(bucket: PlannedBucket, name: string): Promise<void> {
-    const key = this.#world.history.of(bucket.name, name)
+    const { cluster, history } = this.#world
+    const random = this.#random
+    const key = history.of(bucket.name, name)
+    if (random.chance(0.7)) await this.#get(bucket, name)
     const etag = this.#memory.etagOf(key)
     const precondition =
       etag === null
         ? ({ type: 'none' } as const)
-        : ({ type: 'match', etags: this.#random.chance(0.2) ? '*' : [etag] } as const)
-    await this.#send(this.#newPut(key, { precondition }))
+        : ({ type: 'match', etags: random.chance(0.2) ? '*' : [etag] } as const)
+    const contend = async (host: Host): Promise<unknown> => {
+      if (key.quiet) return
+      if (etag !== null && random.chance(0.15))
+        return this.#requests.delete(key, { ...this.#options(key), precondition }, host)
+      const idempotency = random.chance(0.4) && { idempotencyKey: `i-${this.name}-${this.#sequence}` }
+      const request = this.#newPut(key, { precondition, ...idempotency })
+      await this.#send(request, host)
+      if (idempotency && request.write.fate !== 'void') await this.#send(request)
+    }
+    const contenders = random.shuffle(cluster.serving).slice(0, random.integer(1, 4))
+    await Promise.all(contenders.map(contend))
   }
 
   /** Sends one idempotent put through several coordinators at once. */

@@ -14,6 +14,7 @@ import type { Conflict, KeyState } from '../../core/causality/key-state.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import type { Precondition } from '../../dynamo/coordinator/operations.ts'
 import type { TouchRecord } from './touch-record.ts'
 import { claimOf } from '../clients/values.ts'
 
@@ -54,6 +55,8 @@ export class WriteRecord {
   lastEndedAt = 0
   /** The first strict acknowledgement, with the attempt that it named. */
   strictAck: { readonly at: number; readonly timestamp: number; readonly dot: Dot } | null = null
+  /** The condition of a write that was acknowledged as strict. */
+  passedWith: Precondition | null = null
   /** When a strict read that began after `strictAck` first did not show the write. */
   lostSince?: number
   /** The lowest W among the acknowledged attempts. */

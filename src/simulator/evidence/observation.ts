@@ -7,6 +7,7 @@ import type { OutgoingWrite } from '../../dynamo/coordinator/replicas/replica-an
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { Replica } from '../../dynamo/replica/replica.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
+import { checkCondition } from '../checkers/causality/conditions.ts'
 import { checkAvailability } from '../checkers/replication/availability.ts'
 import { isRecycled } from '../checkers/buckets/bucket-deletion.ts'
 import {
@@ -237,6 +238,7 @@ export class Observation {
     this.#purgeChecker.note(judged)
     checkAnsweredContext(this.#world, judged)
     checkWriteOrder(this.#world, judged)
+    checkCondition(this.#world, judged)
     joinStrictWrite(judged)
   }
 

@@ -14,6 +14,7 @@ import type {
   PrepareRequest,
 } from './atomic-messages.ts'
 import type { ReadReply, WriteReply } from './key-messages.ts'
+import type { TurnRequest } from './turn-messages.ts'
 
 export const BATCH_KEYS_MAX = 256
 /** Once a reply has this size, no more key states or registers are added to it. */
@@ -47,6 +48,8 @@ export interface ReadBatchRequest extends BatchAddress {
   /** See `ReadRequest.expectDigest`. */
   readonly expectDigests: readonly (string | null)[]
   readonly extension?: ReadExtension | undefined
+  /** See `ReadRequest.turn`. None of them waits. Absent if no read has one. */
+  readonly turns?: readonly (TurnRequest | null)[]
 }
 
 export interface WriteBatchRequest extends BatchAddress {
@@ -55,6 +58,8 @@ export interface WriteBatchRequest extends BatchAddress {
   /** Encoded `KeyState`s. */
   readonly keyStates: readonly Uint8Array[]
   readonly extension?: Traced | undefined
+  /** See `WriteRequest.turn`. Absent if no write has one. */
+  readonly turns?: readonly (number | null)[]
 }
 
 /** The answer of a replica that is not bootstrapping, for a partition that is not moving. */

@@ -33,12 +33,16 @@ import {
   tupleAt,
 } from './fields.ts'
 import type { Bootstrapping, ReadReply, ReadRequest, WriteReply, WriteRequest } from './key-messages.ts'
-import type { Field, Formats } from './layout.ts'
+import { AMOUNT, type Field, type Formats, listOf, nullable } from './layout.ts'
+import { TURN_REQUEST } from './turn-messages.ts'
 
 // Enumerations travel as their position in these lists: append only.
 const INTENTS: readonly WriteRequest['intent'][] = ['client', 'repair', 'handoff']
 const OUTCOMES: readonly WriteReply['outcome'][] = ['stored', 'already', 'hinted']
 const RESYNCING = 2
+
+const TURN_REQUESTS = listOf(nullable(TURN_REQUEST))
+const TURNS = listOf(nullable(AMOUNT))
 
 export const BOOTSTRAPPING: Required<Pick<Field<Bootstrapping>, 'parse' | 'pack'>> = {
   parse: (fields, at) => (fields[at] === RESYNCING ? 'resyncing' : boolean(fields, at)),
@@ -62,7 +66,8 @@ export const WRITE: Formats<WriteRequest, WriteReply> = {
       packName(write.bucket, write.key, to)
       to.push(write.partition, INTENTS.indexOf(write.intent), write.keyState, write.hintFor, write.durable)
       packConfigVersion(write.membersDigest, write.settingsVersion, to)
-      if (write.relaxesLimits) to.push(write.mergedAway ?? null, true)
+      if (write.turn !== undefined) to.push(write.mergedAway ?? null, write.relaxesLimits === true, write.turn)
+      else if (write.relaxesLimits) to.push(write.mergedAway ?? null, true)
       else if (write.mergedAway) to.push(write.mergedAway)
     },
     parse(fields, at) {
@@ -80,9 +85,15 @@ export const WRITE: Formats<WriteRequest, WriteReply> = {
       }
       if (fields.length === at + 9) return write
       if (fields.length === at + 10) return { ...write, mergedAway: binary(fields, at + 9) }
-      exactly(fields, at + 11)
+      const hasTurn = fields.length !== at + 11
+      if (hasTurn) exactly(fields, at + 12)
       const mergedAway = binaryOrNull(fields, at + 9)
-      return { ...write, ...(mergedAway && { mergedAway }), relaxesLimits: boolean(fields, at + 10) }
+      return {
+        ...write,
+        ...(mergedAway && { mergedAway }),
+        ...(boolean(fields, at + 10) && { relaxesLimits: true }),
+        ...(hasTurn && { turn: amount(fields, at + 11) }),
+      }
     },
   },
   reply: {
@@ -115,7 +126,8 @@ export const READ: Formats<ReadRequest, ReadReply> = {
       packName(read.bucket, read.key, to)
       to.push(read.partition, read.expectDigest, read.mustInclude, read.fallback)
       packConfigVersion(read.membersDigest, read.settingsVersion, to)
-      if (read.ownCopyOnly) to.push(true)
+      if (read.turn) to.push(read.ownCopyOnly === true, TURN_REQUEST.pack?.(read.turn))
+      else if (read.ownCopyOnly) to.push(true)
     },
     parse(fields, at) {
       const read: ReadRequest = {
@@ -130,8 +142,13 @@ export const READ: Formats<ReadRequest, ReadReply> = {
         settingsVersion: amount(fields, at + 7),
       }
       if (fields.length === at + 8) return read
-      exactly(fields, at + 9)
-      return { ...read, ownCopyOnly: boolean(fields, at + 8) }
+      const hasTurn = fields.length !== at + 9
+      if (hasTurn) exactly(fields, at + 10)
+      return {
+        ...read,
+        ...(boolean(fields, at + 8) && { ownCopyOnly: true }),
+        ...(hasTurn && { turn: TURN_REQUEST.parse(fields, at + 9) }),
+      }
     },
   },
   reply: {
@@ -160,11 +177,13 @@ export const WRITE_BATCH: Formats<WriteBatchRequest, WriteBatchReply> = {
       packBatchAddress(batch, to)
       to.push(batch.durable, batch.keyStates)
       if (batch.extension) to.push(packTraced(batch.extension))
+      if (batch.extension && batch.turns) to.push(batch.turns)
     },
     parse(fields, at) {
       const isExtended = fields.length !== at + 7
-      if (isExtended) exactly(fields, at + 8)
-      return {
+      const hasTurns = fields.length === at + 9
+      if (isExtended && !hasTurns) exactly(fields, at + 8)
+      const batch: WriteBatchRequest = {
         type: 'write-batch',
         bucket: bucket(fields, at),
         membersDigest: membersDigest(fields, at + 1),
@@ -175,6 +194,7 @@ export const WRITE_BATCH: Formats<WriteBatchRequest, WriteBatchReply> = {
         keyStates: listAt(fields, at + 6, binary),
         extension: isExtended ? traced(fields, at + 7) : undefined,
       }
+      return hasTurns ? { ...batch, turns: TURNS.parse(fields, at + 8) } : batch
     },
   },
   reply: {
@@ -202,11 +222,13 @@ export const READ_BATCH: Formats<ReadBatchRequest, ReadBatchReply> = {
       to.push(batch.expectDigests)
       const { extension } = batch
       if (extension) to.push([checked(extension.traces, trace), extension.expectDots, extension.isPaxosRead])
+      if (extension && batch.turns) to.push(TURN_REQUESTS.pack?.(batch.turns))
     },
     parse(fields, at) {
       const extension = fields.length === at + 6 ? undefined : tupleAt(fields, at + 6, 3)
-      if (extension) exactly(fields, at + 7)
-      return {
+      const hasTurns = fields.length === at + 8
+      if (extension && !hasTurns) exactly(fields, at + 7)
+      const batch: ReadBatchRequest = {
         type: 'read-batch',
         bucket: bucket(fields, at),
         membersDigest: membersDigest(fields, at + 1),
@@ -220,6 +242,7 @@ export const READ_BATCH: Formats<ReadBatchRequest, ReadBatchReply> = {
           isPaxosRead: boolean(extension, 2),
         },
       }
+      return hasTurns ? { ...batch, turns: TURN_REQUESTS.parse(fields, at + 7) } : batch
     },
   },
   reply: {

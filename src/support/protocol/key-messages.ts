@@ -2,6 +2,7 @@
 
 import type { Split } from '../../core/bytes.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
+import type { TurnRequest } from './turn-messages.ts'
 
 /**
  * Whether the replica is bootstrapping. `'resyncing'` means that it is not, but that a crash may have lost writes to
@@ -32,6 +33,8 @@ export interface WriteRequest extends KeyName {
   readonly mergedAway?: Uint8Array
   /** The higher sibling limits apply. */
   readonly relaxesLimits?: boolean
+  /** For a conditional write: the timestamp of its turn, without which the receiver refuses it, or `PASSED`. */
+  readonly turn?: number
 }
 
 export interface WriteReply {
@@ -69,6 +72,8 @@ export interface ReadRequest extends KeyName {
   readonly settingsVersion: number
   /** The receiver reports a damaged value as lost, instead of fetching it from other replicas. */
   readonly ownCopyOnly?: boolean
+  /** The receiver gives the sender the key's turn before it reads, or else refuses. */
+  readonly turn?: TurnRequest
 }
 
 export interface ReadReply {

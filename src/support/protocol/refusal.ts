@@ -16,6 +16,7 @@ const REASONS = [
   'too-late', // the write comes from a retired actor, whose writes are final
   'not-live', // the write is a touch, and the receiver holds neither its value nor a later one live
   'lease-lost', // a lease write, and the receiver holds or has evicted a version that is at least as late
+  'no-turn', // a conditional write does not get the key's turn, or no longer has it
 ] as const
 
 export const REFUSAL = {

@@ -53,7 +53,7 @@ const COMPUTED = new Set([
   ...['partition', 'partitions', 'membersDigest', 'intent', 'hintFor', 'outcome', 'siblings'],
   ...['digest', 'expectDigest', 'expectDigests', 'results', 'purpose', 'ballot', 'known', 'highest'],
   ...['after', 'actor', 'counter', 'op', 'condition', 'id', 'fingerprint', 'verdict', 'status', 'revision', 'version'],
-  ...['writtenAtMs', 'node', 'answer', 'granted', 'durable'],
+  ...['writtenAtMs', 'node', 'answer', 'granted', 'durable', 'turn', 'turns'],
 ])
 
 /** The paths of all strings and numbers in a value. */

@@ -134,7 +134,7 @@ export async function read(
   }
 }
 
-function setUpRound(deps: ReadingDeps, plan: KeyPlan, round: number): RoundSetup {
+export function setUpRound(deps: ReadingDeps, plan: KeyPlan, round: number): RoundSetup {
   const { clock, clusterView, fanOuts, replicas } = deps
   const startedAt = clock.monotonic()
   return {

@@ -14,6 +14,7 @@ import type { KeyName } from '../../../core/ring/partition.ts'
 import { QuorateError } from '../../../errors.ts'
 import { type BatchedRead, type BatchedWrite, USUAL_WRITES } from '../../../support/protocol/batch-messages.ts'
 import type { ReadReply } from '../../../support/protocol/key-messages.ts'
+import type { TurnRequest } from '../../../support/protocol/turn-messages.ts'
 import type { Hinted, LocalReadResult } from '../../replica/replica-service.ts'
 import type { Refused } from '../../replica/replica.ts'
 import type { Written } from '../../replica/write-reply.ts'
@@ -29,6 +30,8 @@ export interface OutgoingWrite {
    */
   readonly mergedAway?: DotSet
   readonly relaxesLimits?: boolean | undefined
+  /** See `WriteRequest.turn`. */
+  readonly turn?: number | undefined
   /** The client wants no context, so this node's own replica need not compute one. */
   readonly ignoresContext?: boolean
   /** The client's `traceparent`. */
@@ -75,6 +78,8 @@ export interface ReplicaRead {
   readonly mustInclude?: DotSet | null
   /** See `ReadRequest.ownCopyOnly`. It needs `mustInclude`. */
   readonly ownCopyOnly?: boolean
+  /** See `ReadRequest.turn`. */
+  readonly turn?: TurnRequest
   /** The client's `traceparent`. */
   readonly trace?: string | null
 }

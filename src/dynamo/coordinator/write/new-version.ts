@@ -31,6 +31,7 @@ import {
   replicateIfInFuture,
   type TimestampDeps,
 } from './timestamps.ts'
+import type { TurnWrite } from './turn-write.ts'
 import { withUnknownOutcome } from '../write-result.ts'
 import { type WriteAttempt, type StartedRequest, write, type QuorumWriteResult } from './quorum-write.ts'
 
@@ -50,6 +51,8 @@ export interface VersionDraft {
   readonly lifetimeMs: number | null
   /** The read that preceded the write, if there was one. */
   readonly read: ReadResult | null
+  /** Set for a conditional write. Its timestamp follows from its turn and its read alone, and it is never reissued. */
+  readonly inTurn?: TurnWrite | undefined
 }
 
 export interface WrittenVersion extends QuorumWriteResult {
@@ -119,6 +122,7 @@ function allocateAndWrite(
 
     // 3. In `lww`, make sure that no earlier write has a greater timestamp.
     if (orderOfWrite(settings, written, read, skew) !== 'may-be-superseded') return written
+    if (draft.inTurn) return { ...written, isUnproven: true }
     return reissueIfSuperseded(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
   })
 }
@@ -166,12 +170,14 @@ function allocate(
   const dot = deps.dotAllocator.next(partition)
   const version: Version = { dot, timestamp, expiresAtMs: expiryOf(draft), token, content }
   const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
-  return { version, keyState, intent: 'client', predecessor }
+  return { version, keyState, intent: 'client', predecessor, inTurn: draft.inTurn }
 }
 
 /** The write's timestamp: its arrival time, or a later time if needed to follow the versions that it supersedes. */
-function timestampOf(deps: TimestampDeps, { arrivedAt, token }: VersionDraft, context: CausalContext): HybridTime {
+function timestampOf(deps: TimestampDeps, draft: VersionDraft, context: CausalContext): HybridTime {
   const { clock, clockBoundMs, hybrid } = deps
+  const { arrivedAt, token, read, inTurn } = draft
+  if (inTurn && read) return Math.max(inTurn.turn.timestamp, timestampAfter(latestKnown(read)))
   const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
   return isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
 }

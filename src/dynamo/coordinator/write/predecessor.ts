@@ -21,7 +21,7 @@ export function writeWithPredecessor(
     if (!isClockAhead(first)) return done(first)
     // Both are sent at once, because a fallback could otherwise deliver and drop the first hint between them.
     const copy = Promise.withResolvers<WriteAnswer>()
-    send({ ...write, keyState: predecessor, intent: 'repair' }, copy.resolve)
+    send({ ...write, keyState: predecessor, intent: 'repair', turn: undefined }, copy.resolve)
     send(write, (second) => {
       if (!isClockAhead(second)) return done(second)
       void copy.promise.then((copied) => {

@@ -34,6 +34,7 @@ import {
   readUnderCurrentSettings,
   type ReadingDeps,
   type ReadResult,
+  type SetUpRound,
 } from '../read/quorum-read.ts'
 import type { WriteAttempt, StartedRequest } from './quorum-write.ts'
 
@@ -75,9 +76,10 @@ export async function readBase(
   options: PutOptions,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
+  setUpFirst?: SetUpRound,
 ): Promise<PutBase | Failure> {
   const idempotencyToken = lastingTokenOf(started.plan, options)
-  const base = await findBase(deps, started, options, idempotencyToken, reach, expiries)
+  const base = await findBase(deps, started, options, idempotencyToken, reach, expiries, setUpFirst)
   if ('type' in base) return base
   const isNewIdempotentWrite = idempotencyToken !== null && base.attempt === null
   if (!isNewIdempotentWrite || heldSince(deps.pauses, options) === null) return base
@@ -88,8 +90,8 @@ export async function readBase(
   const keyState = fresh?.found.keyState ?? EMPTY_KEY_STATE
   const earlier = attemptOf(keyState, { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) })
   if (fresh && earlier === 'mismatch') return { type: 'idempotency-mismatch', receipt: readReceipt(plan, fresh.found) }
-  if (earlier && earlier !== 'mismatch')
-    return baseForRetry(base.started, keyState, earlier, clientContextOf(options.context))
+  if (fresh && earlier && earlier !== 'mismatch')
+    return baseForRetry(base.started, fresh.found, earlier, clientContextOf(options.context))
   const timesMs = keyState.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp))
   const window = { timesMs, lengthMax: TOKEN_TOMBSTONES_MAX, endsWithValue: false }
   return mayRepeat(deps, plan, options, fresh, () => window) ? heldUpRefusal(plan) : base
@@ -106,6 +108,7 @@ async function findBase(
   idempotencyToken: IdempotencyToken | null,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
+  setUpFirst: SetUpRound | undefined,
 ): Promise<PutBase | Failure> {
   const { context: given, precondition } = options
   const context = clientContextOf(given)
@@ -121,7 +124,7 @@ async function findBase(
   const readPlanOf = (plan: KeyPlan): KeyPlan =>
     baseReadPlan(supersedesRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
   const { plan, found } = mustSucceed
-    ? await readUnderCurrentSettings(deps, first, { reach, readPlanOf, mustInclude, explanation })
+    ? await readUnderCurrentSettings(deps, first, { reach, readPlanOf, mustInclude, explanation, setUpFirst })
     : await readCurrent(deps, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')
@@ -132,7 +135,7 @@ async function findBase(
   const earlier = asked && attemptOf(keyState, asked)
   if (earlier === 'mismatch')
     return { type: 'idempotency-mismatch', ...diagnosticsOf(readReceipt(plan, found), explanation) }
-  if (earlier) return baseForRetry(started, keyState, earlier, context)
+  if (earlier) return baseForRetry(started, found, earlier, context)
   const versions = shown(found)
   if (preconditionFails(precondition, versions, keyState.versions)) {
     const etag = versions.length ? entityTag(versions) : null
@@ -199,12 +202,13 @@ function baseForNewAttempt(
 }
 
 /** The base for a retry whose earlier attempt `earlier` was found. */
-function baseForRetry(started: StartedRequest, keyState: KeyState, earlier: Version, context: CausalContext): PutBase {
+function baseForRetry(started: StartedRequest, read: ReadResult, earlier: Version, context: CausalContext): PutBase {
+  const { keyState } = read
   // The key state may not list the dot of a purged version, which remains only in the partition clocks.
   const seen = keyState.seen.clone()
   seen.add(earlier.dot)
   const attempt: WriteAttempt = { version: earlier, keyState: { ...keyState, seen }, intent: 'repair' }
-  return { started, context, attempt, token: earlier.token, read: null }
+  return { started, context, attempt, token: earlier.token, read }
 }
 
 /** An idempotency token with the time at which it was used. */

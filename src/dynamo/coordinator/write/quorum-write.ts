@@ -22,7 +22,7 @@ import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import type { OutgoingWrite } from '../replicas/replica-answers.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import { isNotApplied, priorState, withUnknownOutcome, type WriteRoundResult } from '../write-result.ts'
-import { type RoundDeps, type RoundOwner, WriteRound } from './write-round.ts'
+import { type DeliveryOrder, type RoundDeps, type RoundOwner, WriteRound } from './write-round.ts'
 
 /** A request that has its plan. */
 export interface StartedRequest {
@@ -38,6 +38,8 @@ export interface WriteAttempt {
   readonly intent: 'client' | 'repair'
   /** See `OutgoingWrite.predecessor`. */
   readonly predecessor?: KeyState | undefined
+  /** Set for a conditional write. */
+  readonly inTurn?: DeliveryOrder | undefined
 }
 
 export interface WritingDeps extends RoundDeps {
@@ -89,6 +91,7 @@ export function write(
  */
 class QuorumWrite implements RoundOwner {
   readonly explanation: Explanation | null
+  readonly inTurn: DeliveryOrder | undefined
   readonly #deps: WritingDeps
   readonly #reach: QuorumReachability
   /** Resolves the caller's promise. Null once the caller has its result. */
@@ -112,6 +115,7 @@ class QuorumWrite implements RoundOwner {
     resolve: (result: Eventually<QuorumWriteResult>) => void,
   ) {
     this.explanation = explanation
+    this.inTurn = attempt.inTurn
     this.#deps = deps
     this.#reach = reach
     this.#resolve = resolve

@@ -39,9 +39,25 @@ export interface RoundDeps {
 
 type WritePlan = WriteQuorum & Pick<KeyPlan, 'deadlineAt' | 'overdue'>
 
+/** A round's request to one member. */
+export interface Delivery {
+  readonly member: string
+  readonly isHint: boolean
+  readonly request: PendingWrite
+  readonly send: (request: PendingWrite) => void
+}
+
+/** Decides when each request of a conditional write is sent (`turn-write.ts`). */
+export interface DeliveryOrder {
+  deliver(delivery: Delivery): void
+  /** Called after each event of a round. `isLate` says that its hedge delay has passed. */
+  evaluate(isLate: boolean): void
+}
+
 /** The write that a round belongs to. */
 export interface RoundOwner {
   readonly explanation: Explanation | null
+  readonly inTurn?: DeliveryOrder | undefined
   onVerdict(result: WriteRoundResult): void
   /** Called when all of the round's requests have ended and the hints are stored. */
   onRoundEnd(): void
@@ -70,6 +86,7 @@ const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set([
   'clock-ahead',
   'not-live',
   'lease-lost',
+  'no-turn',
 ])
 
 export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
@@ -129,12 +146,17 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   protected send(member: string, hintFor: HintFor): void {
-    const { replicas } = this.#deps
-    const { explanation } = this.#owner
-    const { predecessor } = this.#write
+    const { explanation, inTurn } = this.#owner
     this.#answers.noteSent(member)
     let request = hintFor === null ? this.#request : this.#requestToFallback(member, hintFor)
     if (explanation !== null) request = explanation.withRecording(request, hintFor)
+    if (inTurn === undefined) this.#transmit(member, hintFor, request)
+    else inTurn.deliver({ member, isHint: hintFor !== null, request, send: this.#transmit.bind(this, member, hintFor) })
+  }
+
+  #transmit(member: string, hintFor: HintFor, request: PendingWrite): void {
+    const { replicas } = this.#deps
+    const { predecessor } = this.#write
     if (predecessor === undefined) replicas.write(member, hintFor, request)
     else writeWithPredecessor(replicas, member, hintFor, request, predecessor)
   }
@@ -162,6 +184,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   protected evaluate(): void {
+    this.#owner.inTurn?.evaluate(this.#state !== 'awaiting-primaries')
     if (this.#isCallerWaiting) {
       this.#fallbacksInUse?.assignForMovingQuorums()
       this.#decide()

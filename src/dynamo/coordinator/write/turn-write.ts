@@ -1,0 +1,115 @@
+// Decides when each request of a conditional write's rounds is sent. The replicas whose turns count get the write at
+// once. All others, and the fallbacks, get it only when it has passed, so a write that has lost its turns is stored
+// nowhere. If one of the first fails or is late, the remaining primaries are asked for their turns too.
+//
+// Invariant: until the write has passed, every acknowledgement is from a replica that has stored it in its turn. W is at
+// least a majority, so a write that meets W has passed.
+
+import { PASSED } from '../../../support/protocol/turn-messages.ts'
+import { NOT_SENT, type OutgoingWrite, type WriteAnswer } from '../replicas/replica-answers.ts'
+import { NO_TURN, type Turn, type TurnDeps } from './turn.ts'
+import type { Delivery, DeliveryOrder } from './write-round.ts'
+
+export class TurnWrite implements DeliveryOrder {
+  readonly turn: Turn
+  readonly #deps: TurnDeps
+  /** The requests that wait until the write has passed. */
+  #waiting: Delivery[] = []
+  /** The replicas that have not stored the write when they were sent it. */
+  readonly #failed = new Set<string>()
+  /** The writes that are sent in the turn, and the requests for further turns, that have no answer yet. */
+  #open = 0
+  /** The writes in the turn that no replica has refused. */
+  #unrefused = 0
+  #hasPassed = false
+  #isLate = false
+  #isOver = false
+  #lastPayload: { readonly of: OutgoingWrite; readonly payload: OutgoingWrite } | null = null
+
+  constructor(deps: TurnDeps, turn: Turn) {
+    this.#deps = deps
+    this.turn = turn
+  }
+
+  deliver(delivery: Delivery): void {
+    const { member, isHint, request, send } = delivery
+    if (isHint ? this.#hasPassed : this.turn.storedAt.has(member) && this.turn.counts(member)) send(request)
+    else if (this.#hasPassed) this.#sendAsPassed(delivery)
+    else if (this.#isOver) giveUp(delivery)
+    else if (!isHint && this.turn.counts(member)) this.#sendInTurn(delivery)
+    else this.#waiting.push(delivery)
+  }
+
+  evaluate(isLate: boolean): void {
+    this.#isLate ||= isLate
+    if (this.#hasPassed || this.#isOver) return
+    this.#hasPassed = this.turn.hasPassed
+    if (this.#hasPassed) return this.#takeWaiting().forEach((delivery) => this.deliver(delivery))
+    if (!this.#isLate && this.turn.isMajority((member) => this.#isExpected(member))) return
+    for (const delivery of this.#takeWaiting()) {
+      if (delivery.isHint) this.#waiting.push(delivery)
+      else this.#takeTurnAndSend(delivery)
+    }
+    if (this.#open === 0) this.#takeWaiting().forEach(giveUp)
+  }
+
+  /** Call when the caller has its outcome. */
+  end(): void {
+    this.#isOver = true
+    this.#takeWaiting().forEach(giveUp)
+  }
+
+  #isExpected(member: string): boolean {
+    const { replicas } = this.#deps
+    if (!this.turn.counts(member)) return false
+    if (this.turn.storedAt.has(member)) return true
+    return !this.#failed.has(member) && replicas.reachable(member) && !replicas.hedges.silent.has(member)
+  }
+
+  #takeWaiting(): Delivery[] {
+    return this.#waiting.splice(0)
+  }
+
+  #takeTurnAndSend(delivery: Delivery): void {
+    this.#open++
+    void this.turn.take(delivery.member).then((counts) => {
+      this.#open--
+      if (counts || this.#hasPassed) this.deliver(delivery)
+      else giveUp(delivery)
+    })
+  }
+
+  #sendInTurn({ member, request, send }: Delivery): void {
+    const { turn } = this
+    this.#failed.delete(member)
+    this.#open++
+    this.#unrefused++
+    turn.mayBeStored = true
+    const done = (answer: WriteAnswer): void => {
+      this.#open--
+      if (answer.type === 'written') turn.storedAt.add(member)
+      else this.#failed.add(member)
+      if (answer.type === 'refused' || answer.type === 'unreachable') turn.mayBeStored = --this.#unrefused > 0
+      if (answer.type === 'refused' && answer.reason === 'no-turn') turn.wasRefused = true
+      request.done(answer, member)
+    }
+    send({ payload: this.#withTurn(request.payload, turn.timestamp), deadlineAt: request.deadlineAt, done })
+  }
+
+  #sendAsPassed({ member, request, send }: Delivery): void {
+    const knowsTurns = this.#deps.featureLevels.supports(member, 'turns')
+    send(knowsTurns ? { ...request, payload: this.#withTurn(request.payload, PASSED) } : request)
+  }
+
+  /** Gives all members the same object, so that the write is encoded once. */
+  #withTurn(write: OutgoingWrite, turn: number): OutgoingWrite {
+    const last = this.#lastPayload?.of === write ? this.#lastPayload.payload : write
+    const payload = last.turn === turn ? last : { ...last, turn }
+    this.#lastPayload = { of: write, payload }
+    return payload
+  }
+}
+
+function giveUp({ member, isHint, request }: Delivery): void {
+  request.done(isHint ? NOT_SENT : NO_TURN, member)
+}
