@@ -26,6 +26,12 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
   const urlOf = (bucket: string, key: string): string => `${cluster.urls[0]}/v1/kv/${bucket}/${encodeURIComponent(key)}`
   const put = async (bucket: string, key: string, body: string | Uint8Array, headers = {}): Promise<void> =>
     expect((await fetch(urlOf(bucket, key), { method: 'PUT', body, headers })).ok).toBe(true)
+  const configure = (bucket: string, conflict: string): Promise<Response> =>
+    fetch(`${cluster.urls[0]}/v1/buckets/${bucket}`, {
+      method: 'PUT',
+      body: JSON.stringify({ conflict }),
+      headers: { 'content-type': 'application/json' },
+    })
   const head = (bucket: string, key: string): Promise<Response> => fetch(urlOf(bucket, key), { method: 'HEAD' })
   const textOf = async (bucket: string, key: string): Promise<string> => (await fetch(urlOf(bucket, key))).text()
   const open = async (bucket: string, key: string, on = page): Promise<void> => {
@@ -38,11 +44,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
   beforeAll(async () => {
     const args = ['--value-bytes-max=16MiB', '--sibling-bytes-max=16MiB', '--partitions=16']
     cluster = await startCluster({ nodes: 1, memory: true, args })
-    await fetch(`${cluster.urls[0]}/v1/buckets/lww`, {
-      method: 'PUT',
-      body: '{"conflict": "lww"}',
-      headers: { 'content-type': 'application/json' },
-    })
+    await configure('lww', 'lww')
     browser = await launch()
     tab = await openTab(browser, cluster.urls[0])
     page = tab.page
@@ -116,6 +118,107 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
     await saved()
     const { siblings } = JSON.parse(await textOf('both', 'draft')) as { siblings: { text: string }[] }
     expect(siblings.map(({ text }) => text).sort()).toEqual(['mine', 'theirs'])
+  })
+
+  test('a delete says that a concurrent write has survived it', async () => {
+    await put('both', 'survivor', 'old')
+    await open('both', 'survivor')
+    await press(page, 'Delete…')
+    await put('both', 'survivor', 'theirs')
+    await press(page, 'Delete key')
+    await shows(page, 'A value that someone wrote meanwhile remains')
+    await press(page, 'Delete…')
+    await press(page, 'Delete key')
+    await page.getByRole('status').getByText('Deleted').waitFor()
+  })
+
+  test('a save undoes a delete only if the user asks for that', async () => {
+    await put('both', 'undone', 'old')
+    await open('both', 'undone')
+    await press(page, 'Edit')
+    await editor().fill('mine')
+    await fetch(urlOf('both', 'undone'), { method: 'DELETE' })
+    await press(page, 'Save')
+    await shows(page, 'Someone has deleted this key')
+    expect((await head('both', 'undone')).status).toBe(404)
+    await press(page, 'Let my change create it again')
+    await press(page, 'Save')
+    await saved()
+    expect(await textOf('both', 'undone')).toBe('mine')
+  })
+
+  test('an unsaved edit outlives a read, and is dropped only after a question', async () => {
+    await open('lww', 'unsaved')
+    await editor().fill('mine')
+    await put('lww', 'unsaved', 'theirs')
+    await press(page, 'Read again')
+    await shows(page, 'Someone has written this key')
+    await page.getByRole('link', { name: 'Members' }).click()
+    await press(page, 'Keep editing')
+    await page.waitForURL(/key=unsaved/)
+    expect(await editor().inputValue()).toBe('mine')
+    expect(await page.evaluate(`dispatchEvent(new Event('beforeunload', { cancelable: true }))`)).toBe(false)
+    await page.getByRole('link', { name: 'Members' }).click()
+    await press(page, 'Discard')
+    await shows(page, 'Add a member')
+  })
+
+  test('a write whose answer was lost counts once when it is repeated', async () => {
+    const loseAnswer = (): Promise<unknown> =>
+      page.route('**/v1/kv/**/*explain=1', (route) => route.fetch().then(() => route.abort()), { times: 1 })
+    await configure('sums', 'counter')
+    await open('sums', 'lost')
+    await shows(page, 'The first change creates it')
+    await loseAnswer()
+    await press(page, 'Add')
+    await shows(page, 'it counts only once')
+    for (const sum of ['1', '2']) {
+      await press(page, 'Add')
+      await page.locator('output', { hasText: sum }).waitFor()
+      expect(JSON.parse(await textOf('sums', 'lost'))).toEqual({ value: Number(sum) })
+    }
+
+    await put('both', 'lost', 'old', { 'quorate-ttl': '1h' })
+    await open('both', 'lost')
+    await press(page, 'Edit')
+    await editor().fill('mine')
+    await loseAnswer()
+    await press(page, 'Save')
+    await shows(page, 'it counts only once')
+    await press(page, 'Save')
+    await saved()
+    expect(await textOf('both', 'lost')).toBe('mine')
+  })
+
+  test('a value disappears when it expires', async () => {
+    await put('lww', 'brief', 'old', { 'quorate-ttl': '1h' })
+    await using later = await openTab(browser, cluster.urls[0])
+    await later.page.clock.install()
+    await open('lww', 'brief', later.page)
+    await later.page.locator('pre', { hasText: 'old' }).waitFor()
+    // The node's clock cannot be moved, so a delete stands in for the expiry there.
+    await fetch(urlOf('lww', 'brief'), { method: 'DELETE' })
+    const hasExpired = async (): Promise<boolean> => {
+      await later.page.clock.fastForward('01:00:00')
+      return later.page.getByText('This key has no value').isVisible()
+    }
+    await expect.poll(hasExpired, { timeout: WAIT_MS, interval: 1000 }).toBe(true)
+  })
+
+  test('a listing starts at its first page again, and a deleted bucket loses its mode', async () => {
+    await configure('paged', 'lww')
+    const ops = Array.from({ length: 101 }, (_, at) => ({ op: 'put', bucket: 'paged', key: `k${at}`, text: '' }))
+    await fetch(`${cluster.urls[0]}/v1/batch`, { method: 'POST', body: Buffer.from(JSON.stringify({ ops })) })
+    await open('paged', 'k0')
+    await press(page, 'Next')
+    await page.getByLabel('Key prefix').fill('k10')
+    await shows(page, '2 keys')
+    await page.getByLabel('Key prefix').fill('')
+    await shows(page, 'Page 1')
+    await press(page, 'Next')
+    await fetch(`${cluster.urls[0]}/v1/buckets/paged`, { method: 'DELETE' })
+    await page.getByRole('heading', { level: 1, name: 'paged Siblings' }).waitFor()
+    await shows(page, 'This bucket is empty')
   })
 
   test('a file replaces a draft that is not valid, and can be chosen again after an undo', async () => {

@@ -9,9 +9,10 @@ import { brokenRedisRule } from '../../../src/clients/console/data/redis-types.t
 import { type Facts, findingsAbout, findingsOf } from '../../../src/clients/console/overview/health.ts'
 import { asOf, extended, noneSeen, type Sample, watchedSpans } from '../../../src/clients/console/overview/rates.ts'
 import { EVENTS_MAX, merged } from '../../../src/clients/console/state/events.ts'
-import { forConsole, saidOnce } from '../../../src/clients/console/ui/advice.ts'
+import { forConsole, forPlayground, saidOnce } from '../../../src/clients/console/ui/advice.ts'
 import { COLLECTION_TYPES, collectionTypeOf } from '../../../src/core/atomic/collections.ts'
 import { type Finding, finding } from '../../../src/core/findings.ts'
+import { WAYS_OUT_OF_SIBLINGS } from '../../../src/server/http/errors/wording.ts'
 import { Scopes } from '../../../src/server/service/scopes.ts'
 
 const NAMES = ['a', 'b', 'c']
@@ -135,9 +136,16 @@ test.for([
   ],
   ['c is unreachable. It would work now with the header Quorate-R: 1, but then less', 'c is unreachable.'],
   ['nothing was deleted. You can instead add ?withoutAbsent=true', 'nothing was deleted.'],
+  ['quorate-ttl must be from 1 ms (got "soon")', 'The TTL must be from 1 ms (got "soon")'],
+  [`nothing was written. ${WAYS_OUT_OF_SIBLINGS}`, 'nothing was written. Keep one of them, or merge them'],
   ['Start a node with "--join 10.0.0.1:7481".', 'Start a node with "--join 10.0.0.1:7481".'],
 ] as const)('only the commands that have no button remain of: %s', ([text, shown]) => {
   expect(forConsole(text)).toBe(shown)
+})
+
+test('the playground names its menus instead of headers', () => {
+  const advice = 'It would work now with the headers Quorate-R: 1 and Quorate-W: 1, but then less'
+  expect(forPlayground(advice)).toBe('It would work now with R=1 and W=1, but then less')
 })
 
 test('advice is given once, and names the screen that has its buttons', () => {

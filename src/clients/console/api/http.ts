@@ -8,11 +8,14 @@ export class ApiError extends Error {
   /** 0 if no response arrived. */
   readonly status: number
   readonly code: string
+  /** Whether a write that failed with this error may still have taken effect. */
+  readonly mayHaveApplied: boolean
 
-  constructor(status: number, code: string, detail: string) {
+  constructor(status: number, code: string, detail: string, outcome?: unknown) {
     super(detail)
     this.status = status
     this.code = code
+    this.mayHaveApplied = (status === 0 || status >= 500) && outcome !== 'not-applied'
   }
 }
 
@@ -71,8 +74,8 @@ export async function successful(response: Response): Promise<Response> {
 /** A proxy's error page is not a problem document. */
 export function problemIn(status: number, text: string): ApiError {
   try {
-    const { code, detail } = JSON.parse(text) as { code: unknown; detail: unknown }
-    if (typeof code === 'string' && typeof detail === 'string') return new ApiError(status, code, detail)
+    const { code, detail, outcome } = JSON.parse(text) as Record<string, unknown>
+    if (typeof code === 'string' && typeof detail === 'string') return new ApiError(status, code, detail, outcome)
   } catch {}
   return new ApiError(status, 'unknown', `the response has status ${status}`)
 }

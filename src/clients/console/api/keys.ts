@@ -3,6 +3,8 @@
 import { ApiError, type Options, segment, send, successful } from './http.ts'
 import { noteDot } from './dots.ts'
 import { type Exchange, exchangeOf } from './receipt.ts'
+import { Retries, type Write } from './retries.ts'
+import type { Mode } from './types.ts'
 
 /** A value up to this size is read whole, and can be edited in the page. */
 export const WHOLE_BYTES_MAX = 128 * 1024
@@ -68,6 +70,7 @@ export class KeyApi {
   readonly bucket: string
   readonly key: string
   readonly #onExchange: (exchange: Exchange) => void
+  readonly #retries = new Retries()
   /** How far the browser's clock is ahead of the node's. */
   #skewMs = 0
 
@@ -143,11 +146,21 @@ export class KeyApi {
     return successful(response)
   }
 
-  /** `action` is a route below the key, such as `/increment`. */
-  async write(method: string, options: Options, action = ''): Promise<void> {
-    const response = await send(`${this.#path}${action}?explain=1`, { ...options, method })
-    this.#onExchange(exchangeOf(method, response.status, response.headers))
-    await successful(response)
+  /** False if the key has a value, and also if the cluster cannot tell. */
+  async isAbsent(): Promise<boolean> {
+    return (await send(this.#path, { method: 'HEAD' }).catch(() => null))?.status === 404
+  }
+
+  /** The node refuses the write unless the bucket still has `mode`, which the user has seen. */
+  write(write: Write, mode: Mode): Promise<void> {
+    const { method, action = '', body } = write
+    return this.#retries.attempt(write, async (identity) => {
+      const headers = { ...write.headers, ...identity, 'quorate-expect-conflict': mode }
+      const options = { method, headers, ...(body && { body }), ...(method === 'PUT' && { timeoutMs: 120_000 }) }
+      const response = await send(`${this.#path}${action}?explain=1`, options)
+      this.#onExchange(exchangeOf(method, response.status, response.headers))
+      await successful(response)
+    })
   }
 
   get #path(): string {

@@ -70,7 +70,7 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
       if (!(error instanceof ApiError) || error.status !== 412) throw error
       throw new Error(
         existing
-          ? 'Someone has changed the settings meanwhile. Reload the page.'
+          ? 'Someone has changed the settings meanwhile. Close this dialog, and open it again.'
           : 'A bucket of this name already exists.',
       )
     })

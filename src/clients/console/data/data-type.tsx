@@ -31,7 +31,8 @@ export function DataTypeView({ api, type, version, isWritable, onWritten }: Prop
   const matching = entries.filter(([one]) => one.includes(filter))
 
   const post = async (route: string, body: string): Promise<void> => {
-    await api.write('POST', { headers: { 'content-type': 'application/json' }, body }, route)
+    const headers = { 'content-type': 'application/json' }
+    await api.write({ method: 'POST', action: route, headers, body: new Blob([body]) }, type)
     onWritten()
   }
   const submit = async (): Promise<void> => {

@@ -32,20 +32,24 @@ interface Props {
   readonly onConfigured: (() => void) | undefined
   /** The list is loaded again when this changes. */
   readonly writes: number
+  /** The list begins again at its first page when this changes. */
+  readonly resets: number
   readonly onPrefixDeleted: (prefix: string) => void
 }
 
-export function KeyList({ bucket, current, isWritable, isOrdered, onConfigured, writes, onPrefixDeleted }: Props) {
+export function KeyList(props: Props) {
+  const { bucket, current, isWritable, isOrdered, onConfigured, writes, resets, onPrefixDeleted } = props
   const [typed, setTyped] = useState('')
   const prefix = useDebounced(typed)
   const [direction, setDirection] = useState<'Ascending' | 'Descending'>('Ascending')
   const order = isOrdered ? (direction === 'Ascending' ? 'asc' : 'desc') : null
   // A cursor belongs to its prefix and order.
-  const listing = `${order} ${prefix}`
+  const listing = `${resets} ${order} ${prefix}`
   const [paging, setPaging] = useState({ listing, cursors: [] as string[] })
   const [isLenient, setLenient] = useState(false)
   const [newKey, setNewKey] = useState<string | null>(null)
   const [prefixToDelete, setPrefixToDelete] = useState<string | null>(null)
+  if (paging.listing !== listing) setPaging({ listing, cursors: [] })
   const cursors = paging.listing === listing ? paging.cursors : []
   const {
     value: page,

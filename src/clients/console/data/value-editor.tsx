@@ -1,8 +1,9 @@
 // Edits a value with its type, expiry and metadata. Bytes that the user does not touch are written back unchanged.
 
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { type Bytes, type KeyApi, type Version, WHOLE_BYTES_MAX } from '../api/keys.ts'
 import { asError, useAction, useLoad } from '../state/hooks.ts'
+import { useUnsaved } from '../state/unsaved.ts'
 import { Form, Segments, SelectField, TextField } from '../ui/form.tsx'
 import { formatBytes } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
@@ -18,10 +19,14 @@ const TYPES: Readonly<Record<Format, string>> = {
   Hex: 'application/octet-stream',
 }
 
+const NO_META: Version['meta'] = []
+
 interface Props {
   readonly api: KeyApi
   /** The version to start from. Null starts empty. */
   readonly base: Version | null
+  /** The user has begun to change something. */
+  readonly onEdited: () => void
   readonly onSave: (value: NewValue) => Promise<void>
   readonly onCancel: (() => void) | undefined
 }
@@ -46,18 +51,26 @@ export function ValueEditor(props: Props) {
 }
 
 /** `original` is null if the value is too large to edit here. */
-function Editor({ api, base, original, onSave, onCancel }: Props & { original: Bytes | null }) {
+function Editor({ api, base, original, onEdited, onSave, onCancel }: Props & { original: Bytes | null }) {
   const [draft, setDraft] = useState(() => original && firstDraft(original))
   const [formatError, setFormatError] = useState<Error>()
   const [file, setFile] = useState<File | null>(null)
   const [type, setType] = useState(base?.contentType ?? null)
-  const [expiry, setExpiry] = useState(base ? (base.expiresMs === null ? 'none' : 'keep') : '')
+  const firstExpiry = base ? (base.expiresMs === null ? 'none' : 'keep') : ''
+  const [expiry, setExpiry] = useState(firstExpiry)
   const [ttl, setTtl] = useState('1h')
-  const [meta, setMeta] = useState(base?.meta ?? [])
+  const [meta, setMeta] = useState(base?.meta ?? NO_META)
   const action = useAction()
   const area = useRef<HTMLTextAreaElement>(null)
   useEffect(() => area.current?.focus(), [])
   const contentType = type ?? (file ? file.type || TYPES.Hex : TYPES[draft?.format ?? 'Text'])
+  const isValueEdited = file !== null || (draft !== null && (draft.isTyped || draft.bytes !== original))
+  const isEdited =
+    isValueEdited || type !== (base?.contentType ?? null) || expiry !== firstExpiry || meta !== (base?.meta ?? NO_META)
+  useUnsaved(isEdited)
+  useLayoutEffect(() => {
+    if (isEdited) onEdited()
+  }, [isEdited])
 
   const switchTo = (format: Format): void => {
     try {

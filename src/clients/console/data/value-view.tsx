@@ -81,7 +81,7 @@ export function Facts({
     ['Type', contentType],
     ['Encoding', contentEncoding && `${contentEncoding}, shown as stored`],
     ['Written', formatTime(modifiedMs)],
-    ['Expires', expiresMs === null ? 'Never' : `${formatTime(expiresMs)}, in ${formatSpan(expiresMs - Date.now())}`],
+    ['Expires', expiryInWords(expiresMs)],
     ['Version', dot ?? id],
     ['Revision', revision],
   ] as const
@@ -101,6 +101,12 @@ export function Facts({
       ))}
     </dl>
   )
+}
+
+function expiryInWords(expiresMs: number | null): string {
+  if (expiresMs === null) return 'Never'
+  const leftMs = expiresMs - Date.now()
+  return `${formatTime(expiresMs)}, ${leftMs > 0 ? `in ${formatSpan(leftMs)}` : 'so it has expired'}`
 }
 
 function render(bytes: Bytes, format: Format, isPart: boolean, offset: number) {

@@ -5,6 +5,7 @@ import { sortedMembers } from '../overview/member-state.tsx'
 import type { Polled } from '../state/feed.ts'
 import { asError, useDebounced, useLoad } from '../state/hooks.ts'
 import { useStore } from '../state/store.ts'
+import { forPlayground } from '../ui/advice.ts'
 import { counted, sentence, sum } from '../ui/format.ts'
 import { Button, Card, Empty, Failure, Loading } from '../ui/parts.tsx'
 import { ExchangeView } from '../ui/receipt.tsx'
@@ -134,7 +135,7 @@ export function PlaygroundScreen({ polled }: { polled: Polled }) {
 }
 
 function Values({ result: { request, values, dots, error } }: { result: Result }) {
-  if (error) return <p class="note">{sentence(error.message)}</p>
+  if (error) return <p class="note">{sentence(forPlayground(error.message))}</p>
   const shown = request.text === undefined ? values : [request.text]
   if (shown.length === 0) return null
   return (

@@ -13,9 +13,11 @@ import { PlaygroundScreen } from '../playground/screen.tsx'
 import { type Polled, useFeed } from '../state/feed.ts'
 import { asError, type Loaded } from '../state/hooks.ts'
 import { hrefOf, type Route, useRoute } from '../state/route.ts'
+import { dropEdit, unsaved } from '../state/unsaved.ts'
 import { Logo } from '../ui/icon.tsx'
 import { Button, Empty, Failure, IconButton, Loading, Status } from '../ui/parts.tsx'
 import type { Tone } from '../ui/tone.ts'
+import { DiscardDialog } from './discard-dialog.tsx'
 import { Disconnected } from './disconnected.tsx'
 import { isDark, storedTheme, switchTheme } from './theme.ts'
 
@@ -75,6 +77,7 @@ export function App({ identity }: { identity: Identity }) {
         {feed.error && <Disconnected error={feed.error} polled={polled} />}
         <Screen key={route.screen} route={route} feed={feed} identity={identity} isOffered={titles.has(route.screen)} />
       </main>
+      <DiscardDialog />
     </>
   )
 }
@@ -118,11 +121,13 @@ function NotOffered({ screen }: { screen: string }) {
 function SignOut({ identity: { name, scopes } }: { identity: Identity }) {
   const signOut = (): void => {
     setToken(null)
+    // The user has agreed already, so the browser need not ask again.
+    unsaved.set({ hasEdit: false })
     // A reload also drops everything that was read with the token.
     location.reload()
   }
   return (
-    <Button class="quiet who" title={`Scopes: ${scopes.join(', ')}`} onClick={signOut}>
+    <Button class="quiet who" title={`Scopes: ${scopes.join(', ')}`} onClick={() => dropEdit(signOut)}>
       Sign out <span>{name}</span>
     </Button>
   )

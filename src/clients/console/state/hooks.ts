@@ -79,6 +79,16 @@ export function useAction(): Action {
   return { isBusy: state.isBusy, error: state.error, run: (work) => void run(work) }
 }
 
+/** Calls `effect` when the value changes. Undefined stands for a value that is not known, and is no change. */
+export function useOnChange(value: string | number | boolean | undefined, effect: () => void): void {
+  const known = useRef(value)
+  useEffect(() => {
+    if (value === undefined) return
+    if (known.current !== undefined && known.current !== value) effect()
+    known.current = value
+  }, [value])
+}
+
 /** The value, once it has stopped changing for a moment. */
 export function useDebounced<T>(value: T): T {
   const [stable, setStable] = useState(value)

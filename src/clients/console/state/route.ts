@@ -1,7 +1,8 @@
 // The current screen, member, bucket and key, kept in the URL's fragment so that links, reloads and the back button work.
 
-import { useEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import type { Member } from '../api/types.ts'
+import { dropEdit } from './unsaved.ts'
 
 export interface Route {
   readonly screen: string
@@ -30,12 +31,19 @@ export function go(route: Route): void {
 
 export function useRoute(): Route {
   const [hash, setHash] = useState(location.hash)
-  useEffect(() => {
-    const update = (): void => setHash(location.hash)
+  useLayoutEffect(() => {
+    // A change of the fragment cannot be prevented, so the old route stays on the screen until the user has answered.
+    const update = (): void => {
+      if (location.hash === hash) return
+      dropEdit(
+        () => setHash(location.hash),
+        () => (location.hash = hash),
+      )
+    }
     update()
     addEventListener('hashchange', update)
     return () => removeEventListener('hashchange', update)
-  }, [])
+  }, [hash])
   const [, screen, query] = /^#\/?(\w*)\??(.*)$/s.exec(hash) ?? []
   const names = new URLSearchParams(query)
   const [member, bucket, key] = ['member', 'bucket', 'key'].map((name) => names.get(name) || undefined)

@@ -5,14 +5,33 @@
 /** The commands that the buttons of a member stand for. */
 const MEMBER_COMMAND = /\bquorate cluster (?:leave|remove|replace)\b/
 /** The route that follows a command, and the options of a request, which only a program can add to it. */
-const FOR_PROGRAMS = /^Over HTTP,|^It would work now with |\?withoutAbsent=/
+const FOR_PROGRAMS = /^Over HTTP,|^It would work now with |\?(?:withoutAbsent|salvage)=/
+
+/** The console's own words for a header or a route. */
+const REWORDINGS: readonly (readonly [RegExp, string])[] = [
+  [/^quorate-ttl (?=must)/, 'The TTL '],
+  [/^Quorate-Meta-\*: /, ''],
+  [/PUT the merged value with .*/, 'Keep one of them, or merge them'],
+  [/ \(DELETE \/v1\/buckets\/.*\)/, ''],
+  [/^the request expects conflict=.*/, 'The bucket was deleted or has another mode now, so nothing was written'],
+  // `api/retries.ts` makes a retry safe.
+  [/, so a retry may apply it twice[^.]*/, ''],
+]
+
+/** The playground's form has a menu for R and one for W, and sends no idempotency key. */
+export function forPlayground(text: string): string {
+  return text
+    .replace(/ unless both attempts have the same Idempotency-Key/, '')
+    .replace(/(?:the headers? )?Quorate-([RW]): /g, '$1=')
+}
 
 export function namesMemberCommand(text: string): boolean {
   return MEMBER_COMMAND.test(text)
 }
 
 export function forConsole(text: string): string {
-  return sentencesOf(text)
+  const reworded = REWORDINGS.reduce((rest, [pattern, words]) => rest.replace(pattern, words), text)
+  return sentencesOf(reworded)
     .flatMap((sentence) => {
       if (FOR_PROGRAMS.test(sentence)) return []
       const command = MEMBER_COMMAND.exec(sentence)
