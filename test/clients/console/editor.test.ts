@@ -212,7 +212,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
     await open('paged', 'k0')
     await press(page, 'Next')
     await page.getByLabel('Key prefix').fill('k10')
-    await shows(page, '2 keys')
+    await page.getByRole('region', { name: 'Keys' }).getByText('2 keys').waitFor()
     await page.getByLabel('Key prefix').fill('')
     await shows(page, 'Page 1')
     await press(page, 'Next')
