@@ -207,10 +207,13 @@ export class Requests {
     const ringAtStart = ringNow()
     if (write) write.open++
     key.busy++
+    const end = { at: Infinity }
+    if ('precondition' in options) key.conditionalEnds.push(end)
     const what = `${kind} ${key.name}${write ? ` ${write.id}` : ''}`
     const outcome = await this.#ask(host, options.timeoutMs, start, what, describeOptions(options))
     if (write) write.open--
     key.busy--
+    end.at = this.#world.cluster.time.now
     const ring = ringNow() === ringAtStart ? ringAtStart : undefined
     const observed = {
       ...before,

@@ -151,6 +151,8 @@ export class KeyHistory {
   quiet = false
   /** By coordinator: when it last answered a write or a touch. */
   readonly writtenThrough: Map<string, number> = new Map()
+  /** When each request with a condition has ended; Infinity while it is in progress. */
+  readonly conditionalEnds: { at: number }[] = []
   /** The number of operations in progress. */
   busy = 0
 

@@ -25,6 +25,8 @@ export class FullReplicas {
   /** Records a member's answer to a write that carries a value. */
   note(member: string, { type, reason }: { readonly type: string; readonly reason?: RefusalReason }): void {
     if (reason === 'storage-full' && member !== this.#self()) this.#peers.add(member)
+    // A conditional write could not be tried at the member. Its next try must not wait for that member again.
+    else if (reason === 'no-turn') this.#peers.delete(member)
     else if (type !== 'refused' && type !== 'failed' && type !== 'unreachable') this.#peers.delete(member)
   }
 }

@@ -15,10 +15,10 @@ export class TurnWrite implements DeliveryOrder {
   readonly #deps: TurnDeps
   /** The requests that wait until the write has passed. */
   #waiting: Delivery[] = []
-  /** The replicas that have not stored the write when they were sent it. */
-  readonly #failed = new Set<string>()
-  /** The writes that are sent in the turn, and the requests for further turns, that have no answer yet. */
-  #open = 0
+  /** The replicas that have been sent the write in the turn, and have not answered yet. */
+  readonly #storing = new Set<string>()
+  /** How many requests for further turns have no answer yet. */
+  #taking = 0
   /** The writes in the turn that no replica has refused. */
   #unrefused = 0
   #hasPassed = false
@@ -50,7 +50,7 @@ export class TurnWrite implements DeliveryOrder {
       if (delivery.isHint) this.#waiting.push(delivery)
       else this.#takeTurnAndSend(delivery)
     }
-    if (this.#open === 0) this.#takeWaiting().forEach(giveUp)
+    if (this.#storing.size + this.#taking === 0) this.#takeWaiting().forEach(giveUp)
   }
 
   /** Call when the caller has its outcome. */
@@ -60,10 +60,8 @@ export class TurnWrite implements DeliveryOrder {
   }
 
   #isExpected(member: string): boolean {
-    const { replicas } = this.#deps
-    if (!this.turn.counts(member)) return false
-    if (this.turn.storedAt.has(member)) return true
-    return !this.#failed.has(member) && replicas.reachable(member) && !replicas.hedges.silent.has(member)
+    if (this.turn.storedAt.has(member)) return this.turn.counts(member)
+    return this.#storing.has(member) && !this.#deps.replicas.hedges.silent.has(member)
   }
 
   #takeWaiting(): Delivery[] {
@@ -71,9 +69,9 @@ export class TurnWrite implements DeliveryOrder {
   }
 
   #takeTurnAndSend(delivery: Delivery): void {
-    this.#open++
+    this.#taking++
     void this.turn.take(delivery.member).then((counts) => {
-      this.#open--
+      this.#taking--
       if (counts || this.#hasPassed) this.deliver(delivery)
       else giveUp(delivery)
     })
@@ -81,14 +79,12 @@ export class TurnWrite implements DeliveryOrder {
 
   #sendInTurn({ member, request, send }: Delivery): void {
     const { turn } = this
-    this.#failed.delete(member)
-    this.#open++
+    this.#storing.add(member)
     this.#unrefused++
     turn.mayBeStored = true
     const done = (answer: WriteAnswer): void => {
-      this.#open--
+      this.#storing.delete(member)
       if (answer.type === 'written') turn.storedAt.add(member)
-      else this.#failed.add(member)
       if (answer.type === 'refused' || answer.type === 'unreachable') turn.mayBeStored = --this.#unrefused > 0
       if (answer.type === 'refused' && answer.reason === 'no-turn') turn.wasRefused = true
       request.done(answer, member)

@@ -75,8 +75,8 @@ export class Turn {
       },
     }
     if (this.#asked.size === 0) return { ...setup, replicas }
-    const notAsked = new Set(setup.primaries.filter((member) => !this.#asked.has(member)))
-    return { ...setup, replicas, primaries: slowLast(setup.primaries, notAsked), askAll: false }
+    const rankOf = (member: string): number => Number(!this.#grants.has(member)) + Number(plan.overdue.has(member))
+    return { ...setup, replicas, primaries: setup.primaries.toSorted((a, b) => rankOf(a) - rankOf(b)), askAll: false }
   }
 
   /**
@@ -84,7 +84,7 @@ export class Turn {
    * waits for another that waits for it. A replica that is late is left to the read, which then asks others too.
    */
   async queue(): Promise<void> {
-    const { replicas, clock, hedgeMs } = this.#deps
+    const { replicas, clock } = this.#deps
     const plan = this.#plan
     const reachable = setUpRound(this.#deps, plan, 1).primaries.filter((member) => replicas.reachable(member))
     const selfFirst = reachable.toSorted((a, b) => Number(b === plan.self) - Number(a === plan.self))
@@ -93,8 +93,9 @@ export class Turn {
     const chosen = slowLast(selfFirst, new Set([...unwritable, ...late])).slice(0, plan.r)
     for (const member of chosen.toSorted()) {
       const timeout = Promise.withResolvers<null>()
-      const timer = clock.after(hedgeMs, () => timeout.resolve(null))
-      const answer = await race([this.#ask(member, null, hedgeMs / 2), timeout.promise])
+      const waitMs = this.#waitMs
+      const timer = clock.after(2 * waitMs, () => timeout.resolve(null))
+      const answer = await race([this.#ask(member, null, waitMs), timeout.promise])
       timer.cancel()
       if (answer === null) plan.overdue.add(member)
       if (answer?.type !== 'answered') return
@@ -129,10 +130,10 @@ export class Turn {
 
   /** Asks one more replica for its turn, after the read. Resolves with whether the replica then counts. */
   async take(member: string): Promise<boolean> {
-    const answer = await this.#ask(member, null, this.#deps.hedgeMs / 2)
+    const answer = await this.#ask(member, null, this.#waitMs)
     const counts = this.counts(member)
-    // The replica has a write that the read has missed, and another try will find.
-    if (answer.type === 'answered' && !answer.bootstrapping && !counts) this.wasRefused = true
+    // The replica may have a write that the read has missed, and that another try will find.
+    if (answer.type === 'answered' && !counts) this.wasRefused = true
     return counts
   }
 
@@ -167,6 +168,12 @@ export class Turn {
     for (const [member, answer] of this.#asked) {
       if (!this.storedAt.has(member)) void answer.then(() => replicas.endTurn(member, this.#plan.name, this.timestamp))
     }
+  }
+
+  /** How long a replica may let a request wait for a turn. It answers before the request counts as late. */
+  get #waitMs(): number {
+    const { clock, hedgeMs } = this.#deps
+    return Math.max(0, Math.min(hedgeMs / 2, (this.#plan.deadlineAt - clock.monotonic()) / 8))
   }
 
   #ask(member: string, expect: ReplicaRead['expect'], waitMs: number): Promise<ReadAnswer> {

@@ -14,15 +14,18 @@ export function checkCondition(world: World, { key, write, options, outcome }: O
   const { precondition } = options
   if (!write || !precondition || outcome.receipt.guarantee !== 'strict') return
   write.passedWith = precondition
-  for (const other of key.writes) {
-    if (other === write || other.fate !== 'acknowledged' || !areRivals(write, other)) continue
-    const isJudged = world.violations.judges(
-      'G27 conditional writes',
-      lossOf(world, key, Math.min(write.startedAt, other.startedAt)),
-      key.settings.eviction && precondition.type === 'none' && 'an evicted key counts as absent',
-      key.conflict === 'lww' && world.clockStepsMs > 0 && write.hasToken && 'a retry followed a clock step',
-    )
-    if (!isJudged || write.covers(other) || other.covers(write)) continue
+  const rivals = key.writes.filter(
+    (other) => other !== write && other.fate === 'acknowledged' && areRivals(write, other),
+  )
+  const isJudged = world.violations.judges(
+    'G27 conditional writes',
+    lossOf(world, key, Math.min(write.startedAt, ...rivals.map(({ startedAt }) => startedAt))),
+    key.settings.eviction && precondition.type === 'none' && 'an evicted key counts as absent',
+    key.conflict === 'lww' && world.clockStepsMs > 0 && write.hasToken && 'a retry followed a clock step',
+  )
+  if (!isJudged) return
+  for (const other of rivals) {
+    if (write.covers(other) || other.covers(write)) continue
     const condition = JSON.stringify(precondition)
     world.violations.add('G27', `${describe(write)} and ${describe(other)} of ${key.name} both passed ${condition}`)
   }

@@ -7,7 +7,7 @@
 // damaged value answers a read once another has supplied the value.
 
 import type { Level } from '../../../core/membership/bucket-settings.ts'
-import { effectiveQuorum, resolveQuorum } from '../../../core/quorum/level.ts'
+import { effectiveQuorum, hasMajorityOf, resolveQuorum } from '../../../core/quorum/level.ts'
 import { rejectionOf } from '../../clients/front-end.ts'
 import { ringsOf } from '../../evidence/holdings.ts'
 import type { ObservedFailure } from '../../evidence/observed-operation.ts'
@@ -24,6 +24,8 @@ const FINAL_REFUSALS: ReadonlySet<string> = new Set([
   'refused:lease-lost',
   'refused:idempotency-mismatch',
 ])
+/** A turn may be held this long after its request has ended. */
+const TURN_MS_MAX = 2000
 /** A member that gives one of these answers does not accept writes, but the coordinator can still use the others. */
 const FULL: ReadonlySet<string> = new Set(['refused:storage-full', 'refused:hints-full'])
 
@@ -54,6 +56,7 @@ export function checkAvailability(
     outcome.type === 'quorum-not-met' &&
       outcome.replicas.some(({ answer }) => answer === 'refused:not-live') &&
       'a touch raced the end of its value',
+    waitedForTurn(failure) && 'another conditional write had the turn',
     needsRead(failure) && isDamaged() && 'a copy of the value was damaged',
   )
   if (isJudged)
@@ -61,6 +64,14 @@ export function checkAvailability(
       'G11',
       `a ${kind} of ${key.name} through ${host} failed (${startedAt.toFixed(1)}–${endedAt.toFixed(1)}) though ${reached.join()} are reachable: ${JSON.stringify(outcome)}`,
     )
+}
+
+/** Whether a conditional write was refused or timed out while another one of its key may have had a turn. */
+function waitedForTurn({ key, options, outcome, startedAt }: ObservedFailure): boolean {
+  if (!('precondition' in options) || outcome.type !== 'quorum-not-met') return false
+  const wasRefused = outcome.replicas.some(({ answer }) => answer === 'refused:no-turn')
+  const contenders = key.conditionalEnds.filter(({ at }) => at > startedAt - TURN_MS_MAX)
+  return contenders.length > 1 && (wasRefused || outcome.diagnosis?.hasTimedOut === true)
 }
 
 function whyNotServing(
@@ -88,6 +99,7 @@ function suffice({ cluster, plan }: World, failure: ObservedFailure, members: re
   const full = outcome.replicas.filter(({ answer }) => FULL.has(answer)).map(({ node }) => node)
   const accepts = (name: string): boolean => members.includes(name) && !full.includes(name)
   const isComplete = (name: string): boolean => members.includes(name) && !bootstrappingAtStart.has(name)
+  const mayGiveTurn = (name: string): boolean => accepts(name) && isComplete(name)
   const isSloppy = kind !== 'touch' && (options.sloppy ?? key.settings.sloppy) && plan.repairOptions.handoff
   return [...ringsAtStart, ...ringsOf(cluster)].every((ring) => {
     const { readers, others } = ring.quorumsOf(key.partition)
@@ -96,6 +108,8 @@ function suffice({ cluster, plan }: World, failure: ObservedFailure, members: re
     // A touch may read from as many primaries as it writes to.
     const r = Math.max(quorumOf(options.r, key.settings.r, readers.length), kind === 'touch' ? wOf(readers) : 0)
     if (needsRead(failure) && readers.filter(isComplete).length < r) return false
+    const layouts = others ? [readers, others] : [readers]
+    if ('precondition' in options && !layouts.every((primaries) => hasMajorityOf(primaries, mayGiveTurn))) return false
     // A hint stands in for one primary, which may be in only one of the two sets.
     const lacking = (primaries: readonly string[]): number =>
       Math.max(0, wOf(primaries) - primaries.filter(accepts).length)
