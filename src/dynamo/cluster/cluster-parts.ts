@@ -10,6 +10,7 @@ import type { Gossip } from './gossip/gossip.ts'
 import type { Intents } from './intents.ts'
 import type { LostCluster } from './members/lost-cluster.ts'
 import type { Membership } from './members/membership.ts'
+import type { OlderPeers } from './members/older-peers.ts'
 import type { PeerClocks } from './clocks/peer-clocks.ts'
 import type { MissedRollovers } from './buckets/missed-rollovers.ts'
 import type { Placements } from './placements.ts'
@@ -32,6 +33,7 @@ export interface ClusterParts {
   readonly featureLevels: FeatureLevels
   readonly lostCluster: LostCluster
   readonly refusedJoin: RefusedJoin
+  readonly olderPeers: OlderPeers
   readonly membership: Membership
   readonly intents: Intents
   readonly placements: Placements
