@@ -74,7 +74,7 @@ jobs:
           - suites-server
           - suites-simulator
           - suites-system
-          - suites-upgrades
+          - suites-releases
           - torture-ageing
           - torture-atomic
           - torture-checkpoints

@@ -14,7 +14,7 @@ import { Verdict } from './verdict.ts'
 const describeCounts = (): string =>
   [...SCENARIOS].flatMap(([name, { cycles }]) => (cycles > 0 ? [`${name} ${cycles}`] : [])).join(', ')
 
-const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync] [--from VERSION]
+const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync]
         [--share N] [--bundle] [--no-skips] [--memory-bytes-max SIZE]
 
   scenario         ${[...SCENARIOS.keys()].join(', ')}, or all (the default)
@@ -23,7 +23,6 @@ const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--see
   --short          run each scenario for a few seconds
   --share N        inject one N-th of the default number of faults, and try one N-th of the crash points
   --without-fsync  in the power scenario, only check that a build without fsync is caught
-  --from VERSION   in the upgrade scenarios, the recorded release to start from (default: the latest)
   --seed N         repeat the random choices of the run that printed this seed
   --bundle         start the nodes from a bundle of the sources, which takes a third of the CPU time
   --no-skips       fail a scenario that skips a part because this machine lacks something
@@ -40,7 +39,6 @@ const { values, positionals } = readArguments(
       short: { type: 'boolean', default: false },
       'without-fsync': { type: 'boolean', default: false },
       share: { type: 'string', default: '1' },
-      from: { type: 'string' },
       'memory-bytes-max': { type: 'string' },
       seed: { type: 'string' },
       bundle: { type: 'boolean', default: false },
@@ -81,8 +79,8 @@ for (const name of names) {
     const cycles = entry.cycles === 0 ? 0 : (wantedCycles ?? usual)
     const random = new SeededRandom(seed).fork(name)
     const scenario = values['without-fsync'] && name === 'power' ? powerWithoutFsync : entry.scenario
-    const { short, from, 'memory-bytes-max': memoryBytesMax } = values
-    await scenario({ seconds, cycles, share, short, from, memoryBytesMax, random, verdict, printStatus })
+    const { short, 'memory-bytes-max': memoryBytesMax } = values
+    await scenario({ seconds, cycles, share, short, memoryBytesMax, random, verdict, printStatus })
     if (values['no-skips']) {
       for (const what of Object.keys(verdict.skipped)) verdict.violate(`this run may not skip ${what}`)
     }

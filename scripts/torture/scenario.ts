@@ -16,8 +16,6 @@ export interface ScenarioOptions {
   readonly short: boolean
   /** A scenario that has a list of crash points tries a random one in this many. By default it tries all. */
   readonly share?: number
-  /** For the upgrade scenarios: the version of the release to start from, if not the latest. */
-  readonly from?: string | undefined
   /** For `ageing`: the nodes' `--memory-bytes-max`, if not the default. */
   readonly memoryBytesMax?: string | undefined
   /**

@@ -4,9 +4,9 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { type Bucket, type Client, type ClientOptions, createClient } from '../../../src/clients/client/index.ts'
+import type { Bucket, Client } from '../../../src/clients/client/index.ts'
 import type { Verdict } from '../verdict.ts'
-import type { Mode } from './modes.ts'
+import { type Mode, MODES } from './modes.ts'
 
 const STEPS_PER_KEY = 6
 const PACE_MS = 200
@@ -20,14 +20,13 @@ export class Application implements AsyncDisposable {
   readonly #work: Promise<unknown>
   #isStopping = false
 
-  /** The bucket of each mode must exist under the mode's name. */
-  constructor(name: string, url: string, credentials: ClientOptions, modes: readonly Mode[], verdict: Verdict) {
+  /** The bucket of each mode must exist under the mode's name. The application closes `db`. */
+  constructor(name: string, db: Client, verdict: Verdict) {
     this.name = name
     this.#verdict = verdict
-    // The timeout is for a busy machine. It hides no stall, because a node stays down until more writes have succeeded.
-    this.#db = createClient(url, { ...credentials, timeout: '30s' })
-    this.#writes = new Map(modes.map((mode) => [mode, 0]))
-    this.#work = Promise.all(modes.map((mode) => this.#write(mode)))
+    this.#db = db
+    this.#writes = new Map(MODES.map((mode) => [mode, 0]))
+    this.#work = Promise.all(MODES.map((mode) => this.#write(mode)))
   }
 
   /** The number of writes that succeeded in the mode that has the fewest. */
@@ -37,7 +36,7 @@ export class Application implements AsyncDisposable {
 
   async #write(mode: Mode): Promise<void> {
     // The reads of a counter, set or map follow no context, so only strict quorums make them exact.
-    const bucket = this.#db.bucket(mode.name, mode.level > 0 ? { sloppy: false } : {})
+    const bucket = this.#db.bucket(mode.name, ['siblings', 'lww'].includes(mode.name) ? {} : { sloppy: false })
     const written = new Map<string, unknown>()
     for (let round = 0; !this.#isStopping; round++) {
       const key = `${this.name}-${round}`

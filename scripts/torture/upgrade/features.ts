@@ -1,19 +1,12 @@
-// What an upgraded node offers at each stage of an upgrade: the features that need every member, and those that do not.
+// Requests that must work at each stage of an upgrade, most of them across the two releases.
 
 import { gzipSync } from 'node:zlib'
 import { RawClient } from '../../harness/raw-redis-client.ts'
 import type { Cluster } from '../../harness/cluster.ts'
-import {
-  type Answer,
-  type CallOptions,
-  jsonBody,
-  kvPath,
-  problemCode,
-  resendAfterPause,
-} from '../../harness/http-client.ts'
-import { MAIN, type NodeProcess } from '../../harness/node-process.ts'
+import { type Answer, type CallOptions, jsonBody, kvPath, resendAfterPause } from '../../harness/http-client.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
 import type { Verdict } from '../verdict.ts'
-import type { Mode } from './modes.ts'
+import { MODES } from './modes.ts'
 
 export const LISTED_BUCKET = 'listed'
 export const LISTED_KEYS: readonly string[] = ['a', 'b', 'c', 'd', 'e', 'f']
@@ -31,53 +24,45 @@ const stored = (body: string): CallOptions => ({ body, headers: { 'quorate-w': '
 
 interface Feature {
   readonly name: string
-  /** It is refused until every member has this feature level. */
-  readonly level: number
   readonly request: Request
   /** `shows` checks the answer to a GET of this path for whether the request took effect. */
   readonly probe: string
   readonly shows: (answer: Answer) => boolean
 }
 
-export const GATED: readonly Feature[] = [
+export const FEATURES: readonly Feature[] = [
   {
     name: 'touch',
-    level: 1,
     request: ['POST', `${kvPath('touched', 'k')}/touch`, { headers: { 'quorate-ttl': '3600' } }],
     probe: kvPath('touched', 'k'),
     shows: ({ headers }) => 'quorate-expires' in headers,
   },
   {
     name: 'bucket deletion',
-    level: 1,
     request: ['DELETE', '/v1/buckets/deleted'],
     probe: kvPath('deleted', 'k'),
     shows: ({ status }) => status === 404,
   },
   {
     name: 'clearing a bucket',
-    level: 2,
     request: ['POST', '/v1/buckets/cleared/clear'],
     probe: kvPath('cleared', 'k'),
     shows: ({ status }) => status === 404,
   },
   {
     name: 'a cache bucket',
-    level: 1,
     request: ['PUT', '/v1/buckets/cached', jsonBody({ preset: 'cache' })],
     probe: '/v1/buckets/cached',
     shows: ({ body }) => body.includes('"eviction":true'),
   },
   {
     name: 'an atomic bucket',
-    level: 1,
     request: ['PUT', '/v1/buckets/locks', jsonBody({ conflict: 'atomic' })],
     probe: '/v1/buckets/locks',
     shows: ({ body }) => body.includes('"conflict":"atomic"'),
   },
   {
     name: 'Content-Encoding',
-    level: 1,
     request: [
       'PUT',
       kvPath('encoded', 'k'),
@@ -89,9 +74,9 @@ export const GATED: readonly Feature[] = [
 ]
 
 /** Stores what the checks need, through the release. */
-export async function prepareFeatures(cluster: Cluster, modes: readonly Mode[]): Promise<void> {
+export async function prepareFeatures(cluster: Cluster): Promise<void> {
   const requests: readonly Request[] = [
-    ...modes.map(({ name, settings }): Request => [
+    ...MODES.map(({ name, settings }): Request => [
       'PUT',
       `/v1/buckets/${encodeURIComponent(name)}`,
       jsonBody(settings),
@@ -105,32 +90,20 @@ export async function prepareFeatures(cluster: Cluster, modes: readonly Mode[]):
   for (const request of requests) await cluster.call(cluster.node(0), ...request)
 }
 
-/** `node` must be upgraded. */
-export async function checkFeatures(
-  cluster: Cluster,
-  node: NodeProcess,
-  releaseLevel: number,
-  verdict: Verdict,
-): Promise<void> {
+export async function checkFeatures(cluster: Cluster, node: NodeProcess, verdict: Verdict): Promise<void> {
   const call = (...request: Request): Promise<Answer> => cluster.http.call(node.url, ...request)
-  const older = cluster.nodes.filter(({ main }) => main !== MAIN).map(({ name }) => name)
   const hold = (holds: boolean, name: string, { status, body }: Answer): boolean =>
-    verdict.hold(holds, `${name} through ${node.name}, with [${older.join()}] not upgraded: ${status} ${String(body)}`)
+    verdict.hold(holds, `${name} through ${node.name}: ${status} ${String(body)}`)
 
-  for (const { name, level, request, probe, shows } of GATED) {
-    const isEarly = older.length > 0 && level > releaseLevel
+  for (const { name, request, probe, shows } of FEATURES) {
     const answer = await call(...request)
-    const isRefused =
-      answer.status === 409 &&
-      problemCode(answer) === 'upgrade-required' &&
-      answer.body.includes(`"members":${JSON.stringify(older)}`)
-    hold(isEarly ? isRefused : answer.status < 300, name, answer)
+    hold(answer.status < 300, name, answer)
     const after = await call('GET', probe)
-    hold(shows(after) !== isEarly, `the read after ${name}`, after)
-    verdict.count(isEarly ? 'features refused' : 'features used')
+    hold(shows(after), `the read after ${name}`, after)
+    verdict.count('features used')
   }
 
-  const key = { bucket: 'batched', key: `${node.name}-${node.incarnation}-${older.length}` }
+  const key = { bucket: 'batched', key: `${node.name}-${node.incarnation}` }
   const ops = [
     { op: 'put', ...key, text: 'v', context: 'latest', w: 'all' },
     { op: 'get', ...key, r: 'all' },
@@ -155,10 +128,7 @@ export async function checkFeatures(
   verdict.hold(texts.sort().join() === LISTED_KEYS.join(), `${node.name} listed the values ${texts.join()}`)
 }
 
-/**
- * For a release of level 1 or higher. An increment through one version counts once when it is retried through the other,
- * and both serve the same Redis database.
- */
+/** An increment through one version counts once when it is retried through the other, and both serve the same Redis keys. */
 export async function crossModes(
   cluster: Cluster,
   nodes: readonly NodeProcess[],
@@ -181,7 +151,7 @@ export async function crossModes(
   verdict.count('crossings in other modes')
 }
 
-/** For a release of level 3 or higher. Each version adds to a set and a sorted set, and reads what the other has added. */
+/** Each version adds to a set and a sorted set, and reads what the other has added. */
 export async function crossRedisSets(nodes: readonly NodeProcess[], token: string, verdict: Verdict): Promise<void> {
   const key = nodes.map(({ name, incarnation }) => `${name}.${incarnation}`).join()
   for (const [index, node] of nodes.entries()) {
@@ -199,7 +169,7 @@ export async function crossRedisSets(nodes: readonly NodeProcess[], token: strin
   verdict.count('crossings in Redis sets')
 }
 
-/** For a release of level 6 or higher. One version deletes by prefix what the other has written. */
+/** One version deletes by prefix what the other has written. */
 export async function crossPrefixDeletion(
   cluster: Cluster,
   [writer, deleter]: readonly [NodeProcess, NodeProcess],

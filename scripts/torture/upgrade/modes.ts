@@ -5,8 +5,6 @@ import type { Bucket, BucketChanges } from '../../../src/clients/client/index.ts
 
 export interface Mode {
   readonly name: string
-  /** The feature level that the steps need. */
-  readonly level: number
   readonly settings: BucketChanges
   readonly write: (bucket: Bucket<unknown>, key: string, step: number) => Promise<unknown>
   readonly valueAfter: (step: number) => unknown
@@ -18,33 +16,29 @@ const setOrAppend: Mode['write'] = (bucket, key, step) =>
   step % 2 === 0 ? bucket.set(key, upTo(step)) : bucket.update(key, (stored) => [stored, step].flat())
 
 export const MODES: readonly Mode[] = [
-  { name: 'siblings', level: 0, settings: { conflict: 'siblings' }, write: setOrAppend, valueAfter: upTo },
-  { name: 'lww', level: 0, settings: { conflict: 'lww' }, write: setOrAppend, valueAfter: upTo },
+  { name: 'siblings', settings: { conflict: 'siblings' }, write: setOrAppend, valueAfter: upTo },
+  { name: 'lww', settings: { conflict: 'lww' }, write: setOrAppend, valueAfter: upTo },
   {
     name: 'touched',
-    level: 1,
     settings: { conflict: 'lww' },
     write: (bucket, key, step) => (step % 2 === 0 ? bucket.set(key, step, { ttl: '1h' }) : bucket.touch(key, '2h')),
     valueAfter: (step) => step - (step % 2),
   },
   {
     name: 'cache',
-    level: 1,
     settings: { preset: 'cache', r: 'quorum' },
     write: (bucket, key, step) => (step === 0 ? bucket.getOrCompute(key, () => step) : bucket.set(key, step)),
     valueAfter: (step) => step,
   },
-  { name: 'atomic', level: 1, settings: { conflict: 'atomic' }, write: setOrAppend, valueAfter: upTo },
+  { name: 'atomic', settings: { conflict: 'atomic' }, write: setOrAppend, valueAfter: upTo },
   ...(['atomic', 'counter'] as const).map((conflict): Mode => ({
     name: `${conflict} increments`,
-    level: 1,
     settings: { conflict },
     write: (bucket, key) => bucket.increment(key),
     valueAfter: (step) => step + 1,
   })),
   {
     name: 'set',
-    level: 1,
     settings: { conflict: 'set' },
     write: (bucket, key, step) =>
       step % 2 === 0 ? bucket.add(key, ['kept', `step ${step}`]) : bucket.remove(key, [`step ${step - 1}`]),
@@ -52,7 +46,6 @@ export const MODES: readonly Mode[] = [
   },
   {
     name: 'map',
-    level: 1,
     settings: { conflict: 'map' },
     write: (bucket, key, step) =>
       step % 2 === 0 ? bucket.setFields(key, { kept: step, removed: step }) : bucket.removeFields(key, ['removed']),
@@ -60,7 +53,6 @@ export const MODES: readonly Mode[] = [
   },
   {
     name: 'transactions',
-    level: 3,
     settings: { conflict: 'atomic' },
     // The key's value comes from a second key, so it is right only if every transaction has written both.
     write: (bucket, key) =>

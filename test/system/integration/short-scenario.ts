@@ -13,12 +13,11 @@ const SCENARIO_WITHIN_MS = 600_000
 interface ShortRun {
   readonly scenario: Scenario
   readonly cycles?: number
-  readonly from?: string
   /** The least counts of faults and metrics, so that the scenario cannot pass without exercising its subject. */
   readonly atLeast: Readonly<Record<string, number>>
 }
 
-export function testScenario(title: string, { scenario, cycles = 1, from, atLeast }: ShortRun): void {
+export function testScenario(title: string, { scenario, cycles = 1, atLeast }: ShortRun): void {
   test(title, { timeout: SCENARIO_WITHIN_MS }, async ({ onTestFailed, skip }) => {
     const seed = testSeed()
     const log = [`${SEED_VARIABLE}=${seed} repeats the random choices of ${scenario.name}`]
@@ -27,7 +26,7 @@ export function testScenario(title: string, { scenario, cycles = 1, from, atLeas
       () => void process.stderr.write(`${log.join('\n')}\n${inspect([verdict.violations, verdict.metrics])}\n`),
     )
     const random = new SeededRandom(seed).fork(scenario.name)
-    await scenario({ seconds: 0, cycles, short: true, from, random, verdict, printStatus: (line) => log.push(line) })
+    await scenario({ seconds: 0, cycles, short: true, random, verdict, printStatus: (line) => log.push(line) })
     expect(verdict.violations).toEqual([])
     // A short form judges no latency, so nothing may hide there.
     expect(verdict.latency.judged).toBe(0)

@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { PROJECT_ROOT } from '../../../scripts/release/checkout.ts'
-import { releases } from '../../../scripts/release/releases.ts'
-import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
+import { releaseOf, releases } from '../../../scripts/release/releases.ts'
+import { FEATURE_LEVEL, FEATURE_LEVEL_MIN, LEVEL_OF, RELEASE_MIN } from '../../../src/core/feature-levels.ts'
 
 const read = (file: string): string => readFileSync(join(PROJECT_ROOT, file), 'utf8')
 const { version } = JSON.parse(read('package.json')) as { version: string }
@@ -33,6 +33,16 @@ test.each(releases())('the version is above that of release $version', (release)
 test('the releases are listed from the oldest, because the last one counts as the latest', () => {
   const versions = releases().map((release) => release.version)
   expect(versions).toEqual(versions.toSorted((a, b) => (isAbove(a, b) ? 1 : -1)))
+})
+
+test('this version runs beside the latest release and no older one', () => {
+  const latest = releaseOf()
+  expect([RELEASE_MIN, FEATURE_LEVEL_MIN], 'raise the minimum').toEqual([latest.version, latest.featureLevel])
+})
+
+test('no feature is checked that every peer has', () => {
+  const alwaysTrue = Object.entries(LEVEL_OF).filter(([, level]) => level <= FEATURE_LEVEL_MIN)
+  expect(alwaysTrue, 'delete these with their checks').toEqual([])
 })
 
 test('the changelog and the table of formats list this version and every release', () => {
