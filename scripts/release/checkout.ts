@@ -49,7 +49,7 @@ export function resolveCommit(name: string): string {
   return execFileSync('git', args, { cwd: PROJECT_ROOT, encoding: 'utf8' }).trim()
 }
 
-/** The feature level of the build with this entry point, which says what probes and fixtures may use. */
+/** The feature level of the build with this entry point, which says what its fixtures may hold. */
 export function featureLevelOf(main: string): number {
   // The constant is in `cluster` up to release 0.4.0, and 0.1.0 has none.
   const file = ['core', 'cluster'].map((folder) => join(dirname(main), folder, 'feature-levels.ts')).find(existsSync)

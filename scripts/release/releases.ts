@@ -4,7 +4,7 @@ import { appendFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PROJECT_ROOT } from './checkout.ts'
 
-const RECORDINGS = join(PROJECT_ROOT, 'test/system/release/recorded')
+export const RECORDINGS: string = join(PROJECT_ROOT, 'test/system/release/recorded')
 /**
  * Each line has a version, its full commit hash and its feature level, oldest first. A release's own manifest may name
  * another version.

@@ -1,4 +1,4 @@
-// The administrative requests and commands of feature level 4. Each probe leaves the cluster as it found it.
+// The administrative requests and commands. Each probe leaves the cluster as it found it.
 
 import type { NodeProbe } from './probe.ts'
 

@@ -1,4 +1,4 @@
-// The requests and commands of feature level 7: hedged writes, listings as JSON Lines, and differential backups.
+// Probes hedged writes, listings as JSON Lines, and differential backups.
 
 import { join } from 'node:path'
 import type { NodeProbe } from './probe.ts'

@@ -1,4 +1,4 @@
-// The requests of feature level 8: fenced writes, conditions on a bucket, and parameters that have no effect.
+// Probes fenced writes, conditions on a bucket, and parameters that have no effect.
 
 import type { NodeProbe } from './probe.ts'
 

@@ -1,5 +1,4 @@
-// The requests and commands of feature level 2 that are tried on a healthy cluster: ranges, watches, the change feed,
-// event streams, clearing a bucket, and the mirror.
+// Probes ranges, watches, the change feed, event streams, clearing a bucket, and the mirror.
 
 import { request } from 'undici'
 import { Cluster } from '../../harness/cluster.ts'

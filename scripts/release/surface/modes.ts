@@ -1,5 +1,4 @@
-// The requests and commands of feature level 1 that are tried on a healthy cluster: the other bucket modes, touches, leases,
-// batches, deleting a bucket, and backups.
+// Probes the other bucket modes, touches, leases, batches, deleting a bucket, and backups.
 
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'

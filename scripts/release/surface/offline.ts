@@ -74,9 +74,6 @@ const COMMANDS = [
   'plan-capacity --use-case sessions --expire-after 30min --nodes 6 --json',
   'plan-capacity --items 900M --nodes 3 --json',
   'plan-capacity --items 1M --n 1 --lose-nodes 2 --json',
-]
-/** Commands to probe only in builds that have `quorate token`. */
-const LATER_COMMANDS = [
   'plan-capacity --use-case cache --max-bytes 1GiB --hot-reads 10% --hot-writes 1% --json',
   'token create --auth-file $FILE --name app --scope write:* --json',
   'token list --auth-file $FILE --json',
@@ -86,10 +83,8 @@ const LATER_COMMANDS = [
 
 export async function observeOffline(facts: Facts, main: string): Promise<void> {
   await observeHelp(facts, main, [])
-  for (const line of COMMANDS) await probeCommand(facts, main, line)
   using folder = mkdtempDisposableSync(join(tmpdir(), 'quorate-settings-'))
-  for (const line of facts.has('commands', 'quorate token exists') ? LATER_COMMANDS : [])
-    await probeCommand(facts, main, line, { FILE: join(folder.path, 'auth.json') })
+  for (const line of COMMANDS) await probeCommand(facts, main, line, { FILE: join(folder.path, 'auth.json') })
   await observeSettings(facts, main, folder.path)
   await observePackage(facts, join(dirname(main), '..'))
 }

@@ -1,4 +1,4 @@
-// The requests that a page of another origin may send from feature level 5 on.
+// The requests that a page of another origin may send.
 
 import type { NodeProbe } from './probe.ts'
 

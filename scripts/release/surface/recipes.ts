@@ -1,4 +1,4 @@
-// The requests and commands of feature level 6: vector clocks, combined writes, and those of the manual's recipes.
+// Probes vector clocks, combined writes, and the requests and commands of the manual's recipes.
 
 import { join } from 'node:path'
 import type { NodeProbe } from './probe.ts'

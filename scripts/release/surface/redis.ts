@@ -14,8 +14,8 @@ const EXACT = `
   MSET a 1 b 2; MGET a missing b; EXISTS a b missing; DBSIZE; KEYS a*; SCAN 0 MATCH b COUNT 999 TYPE string; DEL a missing; UNLINK b
   MULTI; INCR t; EXPIRE t 3600; EXEC; MULTI; SET t 1; SET u 1; EXEC; MULTI; DISCARD; EXEC
   GET; SET a 1 EX 0; SET a 1 NOSUCHOPTION; NOSUCHCOMMAND; SELECT 9999; CONFIG GET databases; FLUSHALL; DBSIZE`
-/** The same for the commands of feature level 2. The hash is that of the script `return(1)`. */
-const EXACT_AT_LEVEL_2 = `
+/** The same for hashes, conditions and scripts. The hash is that of the script `return(1)`. */
+const EXACT_ON_HASHES_AND_SCRIPTS = `
   HSET h a 1 b 2; HMSET h c 3; HSETNX h a 9; HGET h a; HMGET h a missing; HGETALL h; HEXISTS h a; HLEN h; HKEYS h; HVALS h
   HSTRLEN h a; HINCRBY h a 2; HINCRBYFLOAT h a 0.5; HSCAN h 0; TYPE h; GET h; HDEL h a missing; HDEL h b c; EXISTS h
   INCRBYFLOAT f 1.5; SETRANGE f 1 xy; GETRANGE f 0 1; HGET f a; EXPIREAT f 4000000000; EXPIRETIME f; PEXPIRETIME f; TOUCH f missing
@@ -24,13 +24,13 @@ const EXACT_AT_LEVEL_2 = `
   EVAL return(redis.call('mget','a','b')) 0; SCRIPT LOAD return(1); SCRIPT EXISTS 930269f31393d0be681588b6ab08dccee7d6bb67
   EVALSHA 930269f31393d0be681588b6ab08dccee7d6bb67 0; EVALSHA_RO 930269f31393d0be681588b6ab08dccee7d6bb67 0
   SCRIPT FLUSH; EVALSHA 930269f31393d0be681588b6ab08dccee7d6bb67 0; FLUSHDB; RESET`
-/** The same for sets and sorted sets, which need feature level 3. */
+/** The same for sets and sorted sets. */
 const EXACT_ON_SETS = `
   SADD s 1 2; SREM s 2; SISMEMBER s 1; SMISMEMBER s 1 2; SMEMBERS s; SCARD s; SRANDMEMBER s -2; SSCAN s 0; TYPE s; GET s; SPOP s
   ZADD z CH 1 a 2.5 b inf c 4 d 5 e; ZINCRBY z 0.5 a; ZSCORE z a; ZMSCORE z c missing; ZCARD z; ZCOUNT z (2.5 inf; ZRANK z b; ZREVRANK z b
   ZRANGE z 0 -1 WITHSCORES; ZREVRANGE z 0 1; ZRANGEBYSCORE z 2 5 LIMIT 1 1; ZREVRANGEBYSCORE z 5 2; ZSCAN z 0; TYPE z; ZPOPMIN z; ZPOPMAX z
   ZREM z b; ZREMRANGEBYSCORE z 4 4; ZREMRANGEBYRANK z 0 0; HSET h a 1; HRANDFIELD h 1 WITHVALUES; DEL h s z`
-/** The same for the commands on several keys, which need feature level 3 too. */
+/** The same for the commands on several keys. */
 const EXACT_ON_SEVERAL_KEYS = `
   MSETNX x 1 y 2; MSETNX y 3 z 4; RENAME x z; RENAMENX y z; RENAME missing x; WATCH y z; MULTI; INCR y; INCR z; EXEC; MGET x y z
   EVAL return(redis.call('incrby',KEYS[1],redis.call('get',KEYS[2]))) 2 y z; SADD s 1; SADD t 2; SUNIONSTORE u s t; SCARD u; DEL y z s t u`
@@ -43,12 +43,11 @@ const shown = (reply: Wire): string =>
   typeof reply === 'string' ? reply.replace(/^(-\S+).*/s, '$1') : `[${reply.map(shown).join(' ')}]`
 
 /** Database 1 must be a cache bucket. */
-export async function probeRedis(facts: Facts, port: number, level: number): Promise<void> {
+export async function probeRedis(facts: Facts, port: number): Promise<void> {
   const add = (fact: string): void => facts.add('redis', fact)
   using redis = await RawClient.connect(port)
   const send = (line: string): Promise<Wire> => redis.send(...line.split(' '))
-  const exact = [...commandsIn(EXACT), ...(level >= 2 ? commandsIn(EXACT_AT_LEVEL_2) : [])]
-  if (level >= 3) exact.push(...commandsIn(EXACT_ON_SETS), ...commandsIn(EXACT_ON_SEVERAL_KEYS))
+  const exact = [EXACT, EXACT_ON_HASHES_AND_SCRIPTS, EXACT_ON_SETS, EXACT_ON_SEVERAL_KEYS].flatMap(commandsIn)
   for (const database of [0, 1]) {
     for (const [index, line] of [`SELECT ${database}`, ...exact].entries())
       add(`database ${database}, step ${String(index).padStart(3, '0')}: ${line} -> ${shown(await send(line))}`)
@@ -56,7 +55,7 @@ export async function probeRedis(facts: Facts, port: number, level: number): Pro
   for (const [, field] of String(await send('INFO')).matchAll(/^(\w+):/gm)) add(`INFO has ${field}`)
   for (const [, name, arity, , ...positions] of (await send('COMMAND')).slice(1))
     add(`COMMAND lists ${[name, arity, ...positions.slice(0, 3)].join(' ')}`)
-  if (level >= 4) add(`ROLE -> ${shown(await send('ROLE'))}`)
+  add(`ROLE -> ${shown(await send('ROLE'))}`)
   for (const line of commandsIn(VARYING)) add(`${line} -> ${String(await send(line)).charAt(0)}`)
 }
 

@@ -72,7 +72,7 @@ export async function probeKeys(probe: NodeProbe): Promise<void> {
   await probe.request('an unknown method', 'PATCH /healthz')
 }
 
-/** From feature level 9 on: the names that other stores use, which are accepted, ignored or refused. */
+/** The names that other stores use, which are accepted, ignored or refused. */
 export async function probeOtherNames(probe: NodeProbe): Promise<void> {
   const put = (name: string, headers: Request['headers'], body = 'value') =>
     probe.request(`put ${name}`, 'PUT /v1/kv/probe/other-names', { body, headers: { ...ALL, ...headers } })

@@ -1,5 +1,5 @@
-// The answers of feature level 9 that only a badly planned cluster gives: the findings about too few members and doubtful
-// zones, and the refusal of a change for which a member has no room.
+// The answers that only a badly planned cluster gives: the findings about too few members and doubtful zones, and the
+// refusal of a change for which a member has no room.
 
 import { Cluster } from '../../harness/cluster.ts'
 import type { Facts } from './facts.ts'

@@ -4,7 +4,6 @@
 import { Cluster } from '../../harness/cluster.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
 import { until } from '../../harness/waiting.ts'
-import { featureLevelOf } from '../checkout.ts'
 import { probeCancellation, probeRepairSwitches } from './administration.ts'
 import { probeCopies, probeHedgedWrites } from './copies.ts'
 import type { Facts } from './facts.ts'
@@ -28,27 +27,22 @@ const STATUS_PATHS = ['/v1/cluster', '/v1/transfers', '/v1/hints', '/v1/repair',
 const WITHIN_MS = 180_000
 
 export async function observeCluster(facts: Facts, main: string): Promise<void> {
-  const level = featureLevelOf(main)
-  if (level >= 9) await observeSmallCluster(facts, main)
+  await observeSmallCluster(facts, main)
   await using cluster = await Cluster.prepare({ nodes: 4, main, args: ARGS })
-  const hasModes = level >= 1
   const probeOf = (node: NodeProcess): NodeProbe => new NodeProbe(facts, cluster.http, node)
   const first = cluster.node(0)
   const probe = probeOf(first)
   const observeStatus = async (): Promise<void> => {
     for (const node of cluster.serving) {
       for (const path of STATUS_PATHS) await probeOf(node).get(path)
-      if (hasModes) await probeOf(node).get('/v1/overview')
+      await probeOf(node).get('/v1/overview')
       addMetrics(facts, (await probeOf(node).get('/metrics')).body.toString())
     }
   }
 
   // The first node starts alone, and waits for the other initial members.
-  first.start(
-    ...(hasModes ? ['--resp-port', String(first.respPort), '--resp-databases', '1=cache'] : []),
-    ...(level >= 3 ? ['--sentinel-port', String(first.sentinelPort)] : []),
-    ...(level >= 5 ? ['--allowed-origins', ALLOWED_ORIGIN] : []),
-  )
+  const redis = ['--resp-port', String(first.respPort), '--resp-databases', '1=cache']
+  first.start(...redis, '--sentinel-port', String(first.sentinelPort), '--allowed-origins', ALLOWED_ORIGIN)
   const listens = async () => (await cluster.http.tryCall(first.url, 'GET', '/healthz')) !== null
   await until(() => `${first.name} listens; its log ends:\n${first.logTail()}`, listens, WITHIN_MS)
   await probe.request('readiness before joining', 'GET /readyz')
@@ -61,41 +55,27 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   await probeKeys(probe)
   await probeAdministration(probe)
   await probeClientCommands(probe, cluster.folder)
-  if (hasModes) {
-    await probeModes(probe)
-    await probeModeCommands(probe, cluster.folder)
-    await probeRedis(facts, first.respPort, level)
-    await observeClient(facts, main, first.url)
-  }
-  if (level >= 2) await probeFollowing(probe, first)
-  if (level >= 3) {
-    await probeTransactions(probe)
-    await probeRecovery(probe, cluster.folder)
-    await probeSentinel(facts, first.sentinelPort)
-  }
-  if (level >= 4) {
-    await probeSnapshots(probe, cluster.folder)
-    await probeCancellation(probe)
-    await probeRepairSwitches(probe)
-    await probe.get('/readyz?joined=true')
-  }
-  if (level >= 5) await probeOtherOrigin(probe)
-  if (level >= 6) {
-    await probeClocksAndCombinedWrites(probe)
-    await probeRecipes(probe, cluster.folder)
-  }
-  if (level >= 7) {
-    await probeHedgedWrites(probe)
-    await probeCopies(probe, cluster.folder)
-  }
-  if (level >= 8) {
-    await probeFencedWrites(probe)
-    await probeConditionsAndParameters(probe)
-  }
-  if (level >= 9) {
-    await probeOtherNames(probe)
-    await observeClientOptions(facts, main, first.url)
-  }
+  await probeModes(probe)
+  await probeModeCommands(probe, cluster.folder)
+  await probeRedis(facts, first.respPort)
+  await observeClient(facts, main, first.url)
+  await probeFollowing(probe, first)
+  await probeTransactions(probe)
+  await probeRecovery(probe, cluster.folder)
+  await probeSentinel(facts, first.sentinelPort)
+  await probeSnapshots(probe, cluster.folder)
+  await probeCancellation(probe)
+  await probeRepairSwitches(probe)
+  await probe.get('/readyz?joined=true')
+  await probeOtherOrigin(probe)
+  await probeClocksAndCombinedWrites(probe)
+  await probeRecipes(probe, cluster.folder)
+  await probeHedgedWrites(probe)
+  await probeCopies(probe, cluster.folder)
+  await probeFencedWrites(probe)
+  await probeConditionsAndParameters(probe)
+  await probeOtherNames(probe)
+  await observeClientOptions(facts, main, first.url)
   await observeStatus()
 
   // One node is down: writes leave hints, and a change of members waits for that node.
@@ -137,7 +117,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   down.wipe()
   await cluster.startNodes([down], '--zone', 'a')
   const hasPace = async () => (await cluster.call(first, 'GET', '/v1/transfers')).body.includes('"pace"')
-  if (level >= 4) await until(`${down.name} reports the pace of its rebuild`, hasPace, WITHIN_MS)
+  await until(`${down.name} reports the pace of its rebuild`, hasPace, WITHIN_MS)
   await observeStatus()
   await cluster.startNodes([awaited], '--zone', 'a')
   await cluster.quiet()
@@ -155,7 +135,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   await seenDown(cluster, lost)
   await probe.request('configure with a member down', 'PUT /v1/buckets/late', { json: { n: 2 } })
   await probe.request('list without a quorum', 'GET /v1/kv/probe')
-  if (level >= 4) await probeSnapshotsWithoutQuorum(probe, cluster.folder)
+  await probeSnapshotsWithoutQuorum(probe, cluster.folder)
   await probe.request('remove a member that quorums need', 'POST /v1/cluster/members/node-1/remove')
   await observeStatus()
   await probe.command('cluster remove node-1 --force --json')

@@ -1,4 +1,4 @@
-// The requests and commands of feature level 4: snapshots, and the backups and exports that use them.
+// Probes snapshots, and the backups and exports that use them.
 
 import { join } from 'node:path'
 import type { NodeProbe } from './probe.ts'

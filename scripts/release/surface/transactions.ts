@@ -1,5 +1,4 @@
-// The requests and commands of feature level 3 that are tried on a healthy cluster: transactions, the checks of
-// readiness, a bucket's size, salvage, and dropping a bucket without absent members.
+// Probes transactions, the checks of readiness, a bucket's size, salvage, and dropping a bucket without absent members.
 
 import { join } from 'node:path'
 import { jsonBody } from '../../harness/http-client.ts'

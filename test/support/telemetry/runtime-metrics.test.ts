@@ -2,8 +2,7 @@
 
 import { createHistogram } from 'node:perf_hooks'
 import { expect, test, vi } from 'vitest'
-import { releases } from '../../../scripts/release/releases.ts'
-import { factsBroughtBy } from '../../../scripts/release/surface/recorded.ts'
+import { recordedFacts } from '../../../scripts/release/surface/recorded.ts'
 import { runtimeMetrics } from '../../../src/support/telemetry/runtime-metrics.ts'
 
 test('the lag gauges cover the samples since the last scrape that had any', async () => {
@@ -18,7 +17,7 @@ test('the lag gauges cover the samples since the last scrape that had any', asyn
 })
 
 test('the client adds no metric to those of the latest release', async () => {
-  const recorded = releases().flatMap(({ commit }) => factsBroughtBy(commit, 'metrics'))
+  const recorded = recordedFacts('metrics')
   const families = [...(await runtimeMetrics(null)()).matchAll(/^# TYPE (\S+) (\S+)/gm)]
   expect(families.length).toBeGreaterThan(20)
   for (const [, name, type] of families) expect(recorded).toContain(`${name} is a ${type}`)

@@ -14,6 +14,7 @@ import {
   type Recording,
   storageStats,
 } from '../../../scripts/release/fixture.ts'
+import { type ChangeFixture, DEAD, NEWCOMER, pathsIn } from '../../../scripts/release/change-fixtures.ts'
 import { follow, mirrorOnce } from '../../../scripts/release/follower-samples.ts'
 import { LOCKED } from '../../../scripts/release/lock-samples.ts'
 import { INTACT_PATH, type LossFixture, LOST_PATH } from '../../../scripts/release/loss-fixture.ts'
@@ -21,7 +22,7 @@ import type { PlacementFixture } from '../../../scripts/release/placement-fixtur
 import { recordingOf, releaseOf, releases } from '../../../scripts/release/releases.ts'
 import { runCommand } from '../../../scripts/release/surface/probe.ts'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
-import { type Answer, type CallOptions, jsonBody } from '../../../scripts/harness/http-client.ts'
+import { type Answer, type CallOptions, jsonBody, kvPath } from '../../../scripts/harness/http-client.ts'
 import { MAIN } from '../../../scripts/harness/node-process.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
@@ -40,12 +41,11 @@ const MAY_MISS = /^\/v1\/kv\/(cache\/hinted%2Ftouched|crowded)/
 
 const recordings = releases().flatMap(({ version, commit }) =>
   FIXTURE_KINDS.map(({ name }) => {
-    const base = join(recordingOf(commit), name)
-    const fixture = JSON.parse(readFileSync(`${base}.json`, 'utf8')) as Fixture
+    const [fixture, archive] = fixtureOf<Fixture>(commit, name)
     return [
       `${name} of ${version}`,
       { ...fixture, keys: fixture.keys.filter(({ path }) => fixture.nodes === 1 || !MAY_MISS.test(path)) },
-      `${base}.tar.gz`,
+      archive,
     ] as const
   }),
 )
@@ -309,6 +309,19 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (name, fi
       }
     })
 
+  // 0.2.0 wrote the first backups.
+  if (fixture.retries && fixture.nodes === 1 && (IS_RELEASE || name.endsWith(' 0.2.0')))
+    test('its backup is the base of a differential one', async () => {
+      const env = { NODE_OPTIONS: clockFlag(fixture, HOUR_MS), QUORATE_URL: cluster.node(0).url }
+      const files = [join(cluster.folder, 'differential'), '--base', archive.replace(/tar\.gz$/, 'backup'), '--json']
+      const saved = await runCommand(MAIN, ['backup', ...files], env)
+      expect(saved.status, saved.stdout).toBe(0)
+      const { keys, changed } = JSON.parse(saved.stdout) as { keys: number; changed: number }
+      expect(changed).toBeLessThan(keys)
+      const verified = await runCommand(MAIN, ['restore', ...files, '--verify'], env)
+      expect([verified.status, JSON.parse(verified.stdout)]).toMatchObject([0, { keys }])
+    })
+
   if (fixture.narrowedContext)
     test('a removal with its narrowed context spares what a later call has added', async () => {
       const { path, context } = fixture.narrowedContext!
@@ -373,6 +386,116 @@ test.each(recordings.filter(([name, { nodes }]) => isLatest(name) || (IS_RELEASE
     }
   },
 )
+
+/** In CI, the first and the latest release, and 0.2.0, which has bucket generations without revision floors. */
+const sampled = releases().filter(
+  ({ version }) => IS_RELEASE || ['0.1.0', '0.2.0', releaseOf().version].includes(version),
+)
+
+function fixtureOf<T extends Recording>(commit: string, name: string): readonly [fixture: T, archive: string] {
+  const base = join(recordingOf(commit), name)
+  return [JSON.parse(readFileSync(`${base}.json`, 'utf8')) as T, `${base}.tar.gz`]
+}
+
+/** By bucket mode: the operation and body of a write to a new key, and the value that it leaves. */
+const UPDATES: Readonly<Record<string, readonly [string, object, unknown]>> = {
+  counter: ['increment', { by: 7 }, 7],
+  set: ['update', { add: ['new'] }, ['new']],
+  map: ['update', { set: { new: 7 } }, { new: 7 }],
+}
+
+test.each(sampled)(
+  'every bucket of $version takes writes while a member stays down',
+  { timeout: 2 * WITHIN_MS },
+  async ({ commit }) => {
+    const [fixture, archive] = fixtureOf<Fixture>(commit, 'cluster')
+    await using cluster = await unpack(fixture, archive, HOUR_MS)
+    await cluster.startNodes(cluster.nodes.slice(0, -1))
+    await untilOneIsDown(cluster)
+    const { buckets } = fixture.buckets as { buckets: { name: string; settings: { conflict: string } }[] }
+    for (const { name, settings } of [...buckets, { name: 'samples', settings: { conflict: 'siblings' } }]) {
+      for (const node of cluster.serving) {
+        const path = kvPath(name, `through-${node.name}`)
+        const [operation, body, value = 'new'] = UPDATES[settings.conflict] ?? []
+        if (body) await cluster.call(node, 'POST', `${path}/${operation}?timeout=15s`, jsonBody(body))
+        else await cluster.call(node, 'PUT', `${path}?timeout=15s`, jsonBody({ value }))
+        // A full cache may evict the key at once, and this bucket's quorums do not overlap.
+        if (name === 'crowded' || name === 'pairs') continue
+        expect(await cluster.json(node, `${path}?timeout=15s`), path).toEqual({ value })
+      }
+    }
+  },
+)
+
+async function untilOneIsDown(cluster: Cluster): Promise<void> {
+  for (const node of cluster.serving) {
+    const isOneDown = async () =>
+      (await cluster.members(node))?.members.filter(({ status }) => status === 'unreachable').length === 1
+    await until(`${node.name} reaches all members but one`, isOneDown, WITHIN_MS)
+  }
+}
+
+describe.each(sampled)('a change of members that $version has left', { timeout: 2 * WITHIN_MS }, ({ commit }) => {
+  /** Starts all nodes but the dead member, reads the recorded keys and writes more. Returns the paths of all. */
+  async function reopen(cluster: Cluster, { buckets }: ChangeFixture): Promise<string[]> {
+    await cluster.startNodes(cluster.nodes.filter(({ name }) => name !== DEAD))
+    await untilOneIsDown(cluster)
+    const call = (method: 'GET' | 'PUT', path: string, options?: CallOptions) =>
+      cluster.call(cluster.node(1), method, `${path}?timeout=15s`, options)
+    for (const path of pathsIn(buckets)) expect(String((await call('GET', path)).body)).toBe(path)
+    const added = pathsIn(buckets, ['upgraded'])
+    for (const path of added) await call('PUT', path, { body: path })
+    return [...pathsIn(buckets), ...added]
+  }
+
+  /** The members must become those in `cluster.nodes`, and the newcomer must have received its keys. */
+  async function expectFinished(cluster: Cluster, paths: readonly string[]): Promise<void> {
+    await cluster.untilStable()
+    await cluster.whole(WITHIN_MS)
+    const newcomer = cluster.named(NEWCOMER)
+    const members = cluster.nodes.map(({ name }) => ({ name }))
+    expect(await cluster.json(newcomer, '/v1/cluster')).toMatchObject({ members, replacements: [] })
+    let share = 0
+    for (const path of paths) {
+      const [bucket = '', key = ''] = path.split('/').slice(3)
+      if ((await cluster.primariesOf(bucket, key)).includes(NEWCOMER)) share++
+    }
+    expect(share).toBeGreaterThan(0)
+    expect((await storageStats(cluster, cluster.nodes.indexOf(newcomer))).keys).toBeGreaterThanOrEqual(share)
+    for (const path of paths)
+      expect(String((await cluster.call(newcomer, 'GET', path, { headers: EVERY_PRIMARY })).body)).toBe(path)
+  }
+
+  test.for(['stays dead', ...(IS_RELEASE ? ['returns'] : [])])(
+    'finishes a replacement whose member %s',
+    async (fate) => {
+      const [fixture, archive] = fixtureOf<ChangeFixture>(commit, 'replacement')
+      await using cluster = await unpack(fixture, archive, HOUR_MS)
+      const paths = await reopen(cluster, fixture)
+      expect(await cluster.json(cluster.node(0), '/v1/cluster')).toMatchObject({ replacements: [{}] })
+      const replaced = cluster.named(DEAD)
+      if (fate === 'returns') {
+        await cluster.startNodes([replaced])
+        await cluster.whole(WITHIN_MS)
+      }
+      const newcomer = await cluster.another(NEWCOMER, join(cluster.folder, NEWCOMER))
+      cluster.nodes = [...cluster.nodes, newcomer]
+      await cluster.startNodes([newcomer], ...fixture.args, ...SLOW_FAILURE_DETECTION)
+      await until(`${DEAD} has left`, () => !replaced.running, WITHIN_MS)
+      cluster.nodes = cluster.nodes.filter((node) => node !== replaced)
+      await expectFinished(cluster, paths)
+    },
+  )
+
+  test('finishes a join when the member that it waits for returns', async () => {
+    const [fixture, archive] = fixtureOf<ChangeFixture>(commit, 'join')
+    await using cluster = await unpack(fixture, archive, HOUR_MS)
+    const paths = await reopen(cluster, fixture)
+    expect((await cluster.members(cluster.node(0)))?.change?.waitingFor).toContain(DEAD)
+    await cluster.startNodes([cluster.named(DEAD)])
+    await expectFinished(cluster, paths)
+  })
+})
 
 /** What a backup keeps of a read: restored values get new versions and timestamps. */
 function restorable({ status, headers, body }: Content): object {
@@ -439,9 +562,8 @@ test.each(releases().filter(({ featureLevel }) => featureLevel >= 6))(
   'a loss that $version has left open is reported until it is restored and accepted',
   { timeout: 2 * WITHIN_MS },
   async ({ commit }) => {
-    const base = join(recordingOf(commit), 'loss')
-    const fixture = JSON.parse(readFileSync(`${base}.json`, 'utf8')) as LossFixture
-    await using cluster = await unpack(fixture, `${base}.tar.gz`, HOUR_MS)
+    const [fixture, archive] = fixtureOf<LossFixture>(commit, 'loss')
+    await using cluster = await unpack(fixture, archive, HOUR_MS)
     await cluster.startNodes(cluster.nodes)
     await cluster.whole(WITHIN_MS)
     const node = cluster.node(0)
@@ -451,7 +573,9 @@ test.each(releases().filter(({ featureLevel }) => featureLevel >= 6))(
     expect(JSON.parse(await read(LOST_PATH))).toMatchObject({ status: 500, code: 'value-lost', absent: true })
 
     const env = { NODE_OPTIONS: clockFlag(fixture, HOUR_MS), QUORATE_URL: node.url }
-    expect(await runCommand(MAIN, ['restore', `${base}.backup`], env)).toMatchObject({ status: 0 })
+    expect(await runCommand(MAIN, ['restore', join(recordingOf(commit), 'loss.backup')], env)).toMatchObject({
+      status: 0,
+    })
     await cluster.call(node, 'POST', '/v1/repair/accept-loss')
     expect(await read(LOST_PATH)).toBe(LOST_PATH)
     expect(await cluster.json(node, '/v1/cluster')).not.toHaveProperty('losses')
@@ -462,9 +586,8 @@ test.each(releases().filter(({ featureLevel }) => featureLevel >= 9))(
   'a cluster that has grown under $version keeps its placement and its order of primaries',
   { timeout: 2 * WITHIN_MS },
   async ({ commit }) => {
-    const base = join(recordingOf(commit), 'placement')
-    const fixture = JSON.parse(readFileSync(`${base}.json`, 'utf8')) as PlacementFixture
-    await using cluster = await unpack(fixture, `${base}.tar.gz`, HOUR_MS)
+    const [fixture, archive] = fixtureOf<PlacementFixture>(commit, 'placement')
+    await using cluster = await unpack(fixture, archive, HOUR_MS)
     // With a member down, the others could not repeat a switch of the order that they had failed to read.
     await cluster.startNodes(cluster.nodes.slice(0, -1))
     for (const node of cluster.serving) {

@@ -1,11 +1,14 @@
-// Everything public in a recorded release must still be there. A failure here is a breaking change: restore the name,
-// and do not edit the recording.
+// Everything public in the latest release must still be there, unless the changelog lists it as removed. A failure here
+// is a breaking change: restore the name or list it, and do not edit the recording.
 
-import { beforeAll, expect, test } from 'vitest'
-import { releases } from '../../../scripts/release/releases.ts'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { PROJECT_ROOT } from '../../../scripts/release/checkout.ts'
 import { type Area, AREAS, Facts } from '../../../scripts/release/surface/facts.ts'
 import { observeOffline } from '../../../scripts/release/surface/offline.ts'
-import { factsBroughtBy } from '../../../scripts/release/surface/recorded.ts'
+import { recordedFacts } from '../../../scripts/release/surface/recorded.ts'
+import { isAbout, removedNames } from '../../../scripts/release/surface/removals.ts'
 import { observeCluster } from '../../../scripts/release/surface/running.ts'
 import { MAIN } from '../../../scripts/harness/node-process.ts'
 import { MESSAGES } from '../../../src/support/protocol/message-table.ts'
@@ -14,16 +17,7 @@ import { MESSAGES } from '../../../src/support/protocol/message-table.ts'
 const LINUX_ONLY = /^process_(open_fds|max_fds|virtual_memory_bytes|heap_bytes) /
 /** This field is null if the planned nodes have room for all hints, which depends on the measured costs. It must exist. */
 const NULLABLE = /(?<=^quorate plan-capacity (?:--items 1M|--use-case cache) .*\.hintSeconds): number$/
-/** The changes that the changelog lists, by the release whose recording they contradict. */
-const CHANGED: Readonly<Record<string, RegExp>> = {
-  // A refused transaction answers an array, and a cache (database 1) runs the commands that it refused. Step 18 reads what one of them writes.
-  '0.2.0': /^database (?:0, step 06[34]|1, step 0(?:1[2-8]|3[4-7]|4[1-57]|5[89]|6[02-4])):/,
-  // An atomic database runs the transaction and the script on two keys that it refused.
-  '0.3.0': /^database 0, step (?:064|117):/,
-}
-/** The command is now a launcher of this file, which `package.test.ts` still runs by its path. */
-const FORMER_BIN = 'bin quorate dist/main.js'
-const BIN = 'bin quorate bin/quorate.js'
+const REMOVED = removedNames(readFileSync(join(PROJECT_ROOT, 'CHANGELOG.md'), 'utf8'))
 
 const today = new Facts()
 
@@ -37,27 +31,33 @@ function withUsualMessage(fact: string): string {
     .replace(/(?<=\.traffic\.(?:sent|received)\.(?:request|reply)\.)[\w-]+/, (type) =>
       type in MESSAGES ? 'write' : type,
     )
-    .replace(/(?<=traffic[._]sent[._])goodbye/, 'heartbeat')
+    .replace(/(?<=traffic\.sent\.)goodbye/, 'heartbeat')
 }
 
-function stillHolds(fact: string, area: Area, version: string): boolean {
-  if (CHANGED[version]?.test(fact)) return true
+function stillHolds(fact: string, area: Area): boolean {
   if (process.platform !== 'linux' && LINUX_ONLY.test(fact)) return true
-  return today.has(area, withUsualMessage(fact).replace(NULLABLE, '').replace(FORMER_BIN, BIN))
+  return today.has(area, withUsualMessage(fact).replace(NULLABLE, ''))
 }
 
-beforeAll(async () => {
-  await Promise.all([observeOffline(today, MAIN), observeCluster(today, MAIN)])
-}, 900_000)
+describe('this tree', () => {
+  beforeAll(async () => {
+    await Promise.all([observeOffline(today, MAIN), observeCluster(today, MAIN)])
+  }, 900_000)
 
-test.for(releases())('every fact that release $version brought still holds', ({ version, commit }) => {
-  const facts = AREAS.flatMap((area) => factsBroughtBy(commit, area).map((fact) => ({ area, fact })))
-  expect(facts).not.toEqual([])
-  expect(facts.filter(({ area, fact }) => !stillHolds(fact, area, version))).toEqual([])
+  test.for(AREAS)('shows every fact about %s of the latest release that the changelog does not remove', (area) => {
+    const facts = recordedFacts(area)
+    expect(facts.length).toBeGreaterThan(1)
+    const lost = facts.filter((fact) => !stillHolds(fact, area))
+    expect(lost.filter((fact) => !REMOVED.some((name) => isAbout(fact, name)))).toEqual([])
+  })
 })
 
-test.for(AREAS)('facts about %s are recorded, each of them once', (area) => {
-  const facts = releases().flatMap(({ commit }) => factsBroughtBy(commit, area))
-  expect(facts).not.toEqual([])
-  expect(new Set(facts).size).toBe(facts.length)
+test('only a whole name in a column "Removed" of the newest version allows a removal', () => {
+  const newest = '## 2.0.0\n\nUse `--yes`.\n\n| Use | Removed |\n|---|---|\n| `new` | `old_total`, `get --old` |\n'
+  const earlier = '## 1.0.0\n\n| Removed |\n|---|\n| `earlier` |\n'
+  const kept = '| Kept |\n|---|\n| `kept` |\n'
+  expect(removedNames(['# Changelog\n', newest, kept, earlier].join('\n'))).toEqual(['old_total', 'get --old'])
+  expect(isAbout('old_total{node}', 'old_total')).toBe(true)
+  expect(isAbout('quorate get --old <value>', 'get --old')).toBe(true)
+  expect(isAbout('old_total_bytes is a gauge', 'old_total')).toBe(false)
 })
