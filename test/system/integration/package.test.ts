@@ -191,7 +191,7 @@ describe('the libraries of the installed package', { timeout: TIMEOUT_MS }, () =
       expect(purl).toBe(`pkg:npm/${name}@${version}`)
       expect(notices).toContain(original(name, 'LICENSE'))
     }
-    expect(namesIn(bill.components[2] as Component)).toEqual(expect.arrayContaining(['react', 'dompurify']))
+    expect(namesIn(bill.components[3] as Component)).toEqual(expect.arrayContaining(['react', 'dompurify']))
     for (const file of ['NOTICE', 'swagger-ui-bundle.js.LICENSE.txt'])
       expect(notices).toContain(original('swagger-ui-dist', file))
     expect(notices).toContain('/*! normalize.css')
@@ -398,11 +398,9 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     expect([...modules].sort()).toEqual([
       'clients/adapters',
       'clients/client',
-      'support/binary-keys.ts',
       'support/duration.ts',
       'support/message-pack.ts',
       'support/narrowed-context.ts',
-      'support/prefix-scope.ts',
       'support/silence.ts',
     ])
   })
