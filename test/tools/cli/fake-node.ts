@@ -72,6 +72,7 @@ export function fakeCluster(answer: (request: Seen) => Reply): Promise<FakeNode>
     const { url } = request
     if (url.startsWith('/v1/kv/')) return answer(request)
     if (url.startsWith('/v1/batch')) return problem(404, 'unknown-route')
+    if (url.endsWith('/hints')) return { status: 200, body: { hintsPending: false } }
     const settings = { n: 1, r: 1, w: 1, conflict: 'siblings' }
     return { status: 200, body: { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], buckets: [], ...settings } }
   })

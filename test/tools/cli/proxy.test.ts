@@ -10,6 +10,7 @@ import { promisify } from 'node:util'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ClusterClient } from '../../../src/tools/cli/connection/node-client.ts'
 import { createClient } from '../../../src/clients/client/index.ts'
+import { fingerprintOf } from '../../../src/clients/client/routing/probes.ts'
 import { ClusterAgent } from '../../../src/tools/command/agent.ts'
 import type { Credentials } from '../../../src/tools/command/credentials.ts'
 import { issue, type KeyPair, newAuthority } from '../../../scripts/harness/certificates.ts'
@@ -17,7 +18,17 @@ import { forwardProxy } from '../../helpers/forward-proxy.ts'
 import { peerPortUrl } from '../../helpers/other-ports.ts'
 import { closedPort, listen } from '../../helpers/servers.ts'
 import { servedNode } from '../transfer/served-node.ts'
-import { fakeCluster, fakeNode, httpServer, type Ran, type Reply, runCli, saying, type Seen } from './fake-node.ts'
+import {
+  fakeCluster,
+  fakeNode,
+  httpServer,
+  pageOfLines,
+  type Ran,
+  type Reply,
+  runCli,
+  saying,
+  type Seen,
+} from './fake-node.ts'
 import { scratchDirectory } from './started-node.ts'
 
 vi.setConfig({ testTimeout: 180_000 })
@@ -99,7 +110,7 @@ test('HTTP_PROXY and its kin are ignored, and an empty --proxy overrides QUORATE
 test('an export retries a node that the proxy reports as down with 500', async () => {
   const failures: Reply[] = [{ status: 500, body: 'Unable to connect' }]
   const answer = ({ url }: Seen): Reply => {
-    if (!url.startsWith('/v1/kv/b/')) return { status: 200, body: { keys: ['k'], more: false } }
+    if (!url.startsWith('/v1/kv/b/')) return pageOfLines({ keys: ['k'] })
     return failures.pop() ?? { status: 200, headers: { 'content-type': 'text/plain' }, body: 'the value' }
   }
   const [node, proxy] = await Promise.all([fakeCluster(answer), forwardProxy()])
@@ -195,7 +206,8 @@ describe.each([false, true])('TLS (through a proxy: %s)', (isProxied) => {
   test('with --tls-ca and a plain URL, a member is followed to HTTPS, and may have the name of a given host', async () => {
     const authority = await newAuthority()
     const members: object[] = []
-    const respond: RequestListener = (_request, response) => response.end(JSON.stringify({ id: 'cluster', members }))
+    const body = { id: 'cluster', clusterFingerprint: fingerprintOf('cluster'), node: 'moved', members }
+    const respond: RequestListener = (_request, response) => response.end(JSON.stringify(body))
     const seed = `http://localhost:${await listen(createHttpServer(respond))}`
     const port = await listen(createSecureServer(await certificateFor(authority, 'localhost'), respond))
     const moved = `https://127.0.0.1:${port}`
