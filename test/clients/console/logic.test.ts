@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { mayRead, mayWrite } from '../../../src/clients/console/api/scopes.ts'
-import type { Cluster, Member, Vitals } from '../../../src/clients/console/api/types.ts'
+import type { Member, Vitals } from '../../../src/clients/console/api/types.ts'
 import { fromEditable, indented, textOf, toEditable } from '../../../src/clients/console/data/bytes.ts'
 import { brokenRedisRule } from '../../../src/clients/console/data/redis-types.ts'
 import { type Facts, findingsAbout, findingsOf } from '../../../src/clients/console/overview/health.ts'

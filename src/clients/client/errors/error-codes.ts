@@ -76,7 +76,6 @@ export const NODE_ERROR_CODES = [
   'unsupported-media-type',
   'unsupported-transfer-coding',
   'update-unsupported',
-  'upgrade-required',
   'value-lost',
   'value-too-large',
   'wrong-bucket-mode',
@@ -101,7 +100,11 @@ export const CLIENT_ERROR_CODES = [
   'unexpected-response',
 ] as const
 
-export type KnownErrorCode = (typeof NODE_ERROR_CODES)[number] | (typeof CLIENT_ERROR_CODES)[number]
+/** Only a node of release 0.10.0 answers `upgrade-required`. */
+export type KnownErrorCode =
+  | (typeof NODE_ERROR_CODES)[number]
+  | (typeof CLIENT_ERROR_CODES)[number]
+  | 'upgrade-required'
 
 /** The code of an error. Editors suggest the known codes, but a node of a later release may send others. */
 export type ErrorCode = KnownErrorCode | (string & {})
