@@ -25,7 +25,7 @@ const STEPS: readonly Step[] = [
 ]
 
 const RELEASE_STEPS: readonly Step[] = [
-  ['get accounts alice', { siblings: [{ text: '70' }] }],
+  ['get accounts alice', { text: '70' }],
   ['keys accounts --limit 1', { key: 'alice' }],
   ['export $EXPORT --bucket accounts', { keys: 2 }],
   ['import $EXPORT --bucket imported', { stored: 2 }],
@@ -54,6 +54,7 @@ test('the commands of each release work against a node of the other', { timeout:
     [newer, older],
     [older, newer],
   ] as const) {
+    await home.configure('mirrored', { conflict: 'atomic' })
     const variables: Readonly<Record<string, string>> = {
       $HOME: home.node(0).url,
       $THERE: there.node(0).url,
