@@ -93,6 +93,7 @@ function meet(bytes: Buffer, greets: boolean): Met {
       observeTime: () => {},
       synced: () => 0,
       isUnwritable: () => false,
+      isCatchingUp: () => false,
       hasCallers: () => false,
       onSynced: () => {},
       digests: () => ({ members: 'm', settings: 's' }),

@@ -39,3 +39,7 @@ export function lowerLevel(a: Level, b: Level, n: number): Level {
   // Only `quorum` and a count above 2 can each be the lower one at some size.
   return 2
 }
+
+export function isMajority(count: number, n: number): boolean {
+  return 2 * count > n
+}

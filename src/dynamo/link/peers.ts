@@ -53,6 +53,8 @@ export interface Peers {
    * set may include this node.
    */
   readonly unwritable: ReadonlySet<string>
+  /** The peers that say that they have been away, and may still lack the writes of that time (`repair/catch-up.ts`). */
+  readonly catchingUp: ReadonlySet<string>
   /** The round trips to the measured peers, in milliseconds. Empty if they are about equally far (`distances.ts`). */
   readonly distances: ReadonlyMap<string, number>
   /** The monotonic time at which anything was last received from the member, or null. */

@@ -150,6 +150,8 @@ export interface LinkHooks {
   readonly synced: () => number
   /** Whether this node cannot store writes (`Peers.unwritable`). It is asked once per heartbeat interval. */
   readonly isUnwritable: () => boolean
+  /** Whether this node is catching up. It is asked for each heartbeat, so that the first one of a link says it. */
+  readonly isCatchingUp: () => boolean
   /** Whether this node has served callers of the usual priority since it was last asked, one heartbeat interval ago. */
   readonly hasCallers: () => boolean
   /** Reports the last durable LSN of the peer that sent `hello`. */

@@ -7,7 +7,7 @@
 // Nodes may disagree, which is harmless for reads, but would give a contended atomic key two proposers. So heartbeats
 // tell a member that it was found slow. If most of its peers say so, it declares itself slow to all of them.
 //
-// Heartbeats also say whether their sender is unwritable, which no round trip would show, and whether it has callers.
+// Heartbeats also say what no round trip would show: whether their sender is unwritable, is catching up, or has callers.
 
 import { RoundTrips, unevenDistances } from './distances.ts'
 
@@ -16,6 +16,7 @@ const RECEIVER_IS_SLOW = 1
 const SENDER_IS_SLOW = 2
 const SENDER_IS_UNWRITABLE = 4
 const SENDER_HAS_CALLERS = 8
+const SENDER_IS_CATCHING_UP = 16
 
 const SAMPLES = 10
 /** A slow member's delay exceeds this multiple of the others', plus the margin. It recovers at half of that. */
@@ -76,6 +77,8 @@ export class SlowMembers {
   distances: ReadonlyMap<string, number> = new Map()
   /** The linked peers that say that they cannot store writes, and this node if it cannot. */
   readonly unwritable: Set<string> = new Set()
+  /** See `Peers.catchingUp`. */
+  readonly catchingUp: Set<string> = new Set()
   /** Whether this node has callers to which the backups and imports of all nodes give way. */
   hasCallers = false
   readonly #heartbeatMs: number
@@ -83,6 +86,7 @@ export class SlowMembers {
   readonly #ownDelays = new Delays()
   #isSelfSlow = false
   #isSelfUnwritable = false
+  #wasSelfCatchingUp = false
 
   constructor(heartbeatMs: number) {
     this.#heartbeatMs = heartbeatMs
@@ -120,15 +124,18 @@ export class SlowMembers {
     if (peer === undefined) return
     peer.slowness = slowness
     this.#noteUnwritable(member, (slowness & SENDER_IS_UNWRITABLE) !== 0)
+    if (slowness & SENDER_IS_CATCHING_UP) this.catchingUp.add(member)
+    else this.catchingUp.delete(member)
   }
 
   saysItHasCallers(member: string): boolean {
     return ((this.#known.get(member)?.slowness ?? 0) & SENDER_HAS_CALLERS) !== 0
   }
 
-  /** Records whether this node is unwritable. Returns whether that has changed. */
-  noteOwnState(self: string, isUnwritable: boolean): boolean {
-    if (isUnwritable === this.#isSelfUnwritable) return false
+  /** Records whether this node is unwritable, and whether it is catching up. Returns whether either has changed. */
+  noteOwnState(self: string, isUnwritable: boolean, isCatchingUp: boolean): boolean {
+    if (isUnwritable === this.#isSelfUnwritable && isCatchingUp === this.#wasSelfCatchingUp) return false
+    this.#wasSelfCatchingUp = isCatchingUp
     this.#isSelfUnwritable = isUnwritable
     this.#noteUnwritable(self, isUnwritable)
     return true
@@ -145,11 +152,12 @@ export class SlowMembers {
     this.avoided = this.peers.union(this.silent)
   }
 
-  slownessFor(member: string): number {
+  slownessFor(member: string, isCatchingUp: boolean): number {
     const ofSender = (this.#isSelfSlow ? SENDER_IS_SLOW : 0) | (this.#isSelfUnwritable ? SENDER_IS_UNWRITABLE : 0)
     return (
       (this.#known.get(member)?.isFoundSlow ? RECEIVER_IS_SLOW : 0) |
       ofSender |
+      (isCatchingUp ? SENDER_IS_CATCHING_UP : 0) |
       (this.hasCallers ? SENDER_HAS_CALLERS : 0)
     )
   }
@@ -161,6 +169,7 @@ export class SlowMembers {
   evaluate(self: string, linked: ReadonlySet<string>, probed: readonly string[], lateMs: number): void {
     this.#ownDelays.add(lateMs)
     for (const member of this.unwritable) if (member !== self && !linked.has(member)) this.unwritable.delete(member)
+    for (const member of this.catchingUp) if (!linked.has(member)) this.catchingUp.delete(member)
     const peers = new Set<string>()
     const declared = new Set<string>()
     const watched = new Set<string>()

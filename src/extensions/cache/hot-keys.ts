@@ -24,6 +24,8 @@ export interface HotKeysDeps {
   readonly nowMs: () => number
   readonly clusterView: () => ClusterView | null
   readonly notServing: () => string | null
+  /** Whether this node has been away. Its copies of hot keys may then be as stale as its replica. */
+  readonly isCatchingUp: () => boolean
   readonly read: (options: GetOptions) => Promise<GetOutcome>
   readonly hedgeMs: number
   readonly memoryBytesMax: number
@@ -162,7 +164,7 @@ export class HotKeys {
     // A read ignores W, except that the coordinator refuses one that cannot be met.
     const mayBeRefused = typeof w === 'number' && w !== 1
     const readsOne = level === 1 || level === 'one'
-    if (!readsOne || mayBeRefused || this.#deps.notServing() !== null) return null
+    if (!readsOne || mayBeRefused || this.#deps.notServing() !== null || this.#deps.isCatchingUp()) return null
     return { bucket, settingsVersion: version, ageMsMax: settings.localCacheMs }
   }
 
@@ -170,6 +172,10 @@ export class HotKeys {
   #isLocal(options: GetOptions): boolean {
     const clusterView = this.#deps.clusterView()
     const plan = clusterView && planFor(clusterView, options, 0)
-    return plan === null || 'badQuorum' in plan || (plan.r === 1 && plan.primaries.includes(plan.self))
+    return (
+      plan === null ||
+      'badQuorum' in plan ||
+      (plan.r === 1 && plan.primaries.includes(plan.self) && !this.#deps.isCatchingUp())
+    )
   }
 }

@@ -98,7 +98,7 @@ export interface HeartbeatFrame {
   /** Rumors and a member table delta (cluster/gossip/gossip-bytes.ts). Absent if there is nothing new. */
   readonly gossip?: Uint8Array
   /**
-   * Bits that say which end of the link is slow, and whether the sender is unwritable or has callers
+   * Bits that say which end of the link is slow, and whether the sender is unwritable, is catching up or has callers
    * (link/slow-members.ts). Absent if none is set.
    */
   readonly slowness?: number

@@ -60,6 +60,7 @@ const script: fc.Arbitrary<Script> = fc
     self: fc.constantFrom(...MEMBERS),
     readAllRate: fc.constantFrom(0, 1),
     unwritable: mostly<string[]>([], fc.subarray(MEMBERS)),
+    catchingUp: mostly<string[]>([], fc.subarray(MEMBERS)),
   })
   .map(({ settings, common, members, ...rest }) => ({
     ...rest,

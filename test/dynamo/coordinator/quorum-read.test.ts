@@ -52,6 +52,7 @@ test('a read is repeated as soon as one primary refuses the write-back, without 
     slow: new Set(),
     distances: new Map(),
     unwritable: new Set(),
+    catchingUp: new Set(),
     onChange: () => () => {},
     read: (member, _question, deadlineAt, done) => {
       if (time.now >= deadlineAt) return done({ type: 'unreachable' })
@@ -96,6 +97,7 @@ test('a fallback that holds only purged versions does not count towards the answ
     slow: new Set(),
     distances: new Map(),
     unwritable: new Set(),
+    catchingUp: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       const keyState = member === 'fallback' ? write(version(dot, 'deleted and purged')) : null
@@ -132,6 +134,7 @@ test('a read is repeated if a fallback answers before a primary, with a version 
     slow: new Set(),
     distances: new Map(),
     unwritable: new Set(),
+    catchingUp: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       // The disk of y is full, so it never answers.
@@ -177,6 +180,7 @@ describe('when the only primary within reach refuses the version of a hint', () 
       slow: new Set(),
       distances: new Map(),
       unwritable: new Set(),
+      catchingUp: new Set(),
       onChange: () => () => {},
       read: (member, _question, _deadlineAt, done) => {
         const keyState = member === 'x' ? record(refusals) : hint(refusals)
@@ -242,6 +246,7 @@ test.each([
     slow: new Set(),
     distances: new Map(),
     unwritable: new Set(),
+    catchingUp: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       const keyState = member === 'fallback' ? hint : null
@@ -273,6 +278,7 @@ test.each([
       slow: new Set(),
       distances: new Map(),
       unwritable: new Set(),
+      catchingUp: new Set(),
       onChange: () => () => {},
       read: (_member, { expect: known }, _deadlineAt, done) =>
         done({
@@ -308,6 +314,7 @@ test('the best-effort read before a write lowers its R when N falls below it', a
     slow: new Set(),
     distances: new Map(),
     unwritable: new Set(),
+    catchingUp: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }

@@ -13,6 +13,7 @@ interface Situation {
   /** Each letter is a member. */
   readonly slow?: string
   readonly unwritable?: string
+  readonly catchingUp?: string
   readonly unreachable?: string
 }
 
@@ -22,6 +23,7 @@ function orderOf(primaries: string, situation: Situation): string {
     distances: new Map(Object.entries(distances)),
     slow: new Set(slow),
     unwritable: new Set(unwritable),
+    catchingUp: new Set(situation.catchingUp),
     reachable: (member: string) => !unreachable.includes(member),
   }
   return nearFirst(replicas, { self, settings: { eviction } }, primaries.split(''), quorum).join('')
@@ -45,6 +47,7 @@ test.for<[string, Situation, string]>([
   ['does not take an unmeasured replica for near', { distances: { a: 150, c: 1 } }, 'abc'],
   ['does not count on an unreachable replica', { distances: UNEVEN, quorum: 1, unreachable: 'c' }, 'bca'],
   ['does not count on an unwritable replica', { distances: UNEVEN, quorum: 1, unwritable: 'c' }, 'bca'],
+  ['does not count on a replica that is catching up', { distances: UNEVEN, quorum: 1, catchingUp: 'c' }, 'bca'],
   ['prefers a distant replica to a slow one', { distances: UNEVEN, slow: 'c' }, 'abc'],
   ['prefers the nearer of two slow replicas', { distances: UNEVEN, slow: 'ab' }, 'cba'],
 ])('a read %s', ([, situation, expected]) => {

@@ -22,6 +22,7 @@ export function fakePeers(answer: (member: string, request: Request) => FakeAnsw
     distances: new Map(),
     silent: new Set(),
     declaredSlow: new Set(),
+    catchingUp: new Set(),
     lastHeardAt: () => 0,
     onChange: () => () => {},
   }

@@ -100,6 +100,7 @@ export class World {
       observeTime: (time) => void node.observed.push(time),
       synced: () => 0,
       isUnwritable: () => false,
+      isCatchingUp: () => false,
       hasCallers: () => false,
       onSynced: () => {},
       digests: () => ({ members: `members-of-${name}`, settings: `settings-of-${name}` }),

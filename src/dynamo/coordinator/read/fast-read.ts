@@ -21,7 +21,7 @@ import type { FanOut, Timed } from '../replicas/fan-out.ts'
 import { FastReadRequest } from './fast-read-request.ts'
 import { type KeyPlan, keyNameIn } from '../plan.ts'
 import { afterFastAnswer, type FastReadState } from './read-decisions.ts'
-import { asksAll, distantAmong, lastResorts, rotated, slowLast, without } from './read-targets.ts'
+import { asksAll, catchingUpFor, distantAmong, lastResorts, rotated, slowLast, without } from './read-targets.ts'
 import type { ReadingDeps } from './quorum-read.ts'
 import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './round-after-fast-read.ts'
@@ -52,6 +52,7 @@ export class ReadFastPath {
   /** Whether key states must include `seen`. Contexts, read repair and the digest of an unbatched read need it. */
   readonly withSeen: boolean
   readonly #local: Reader | null
+  readonly #catchingUp: ReadonlySet<string>
 
   constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: Call<'get'>, rules: ReadRules) {
     const { isPaxosRead, quorum } = rules
@@ -59,6 +60,7 @@ export class ReadFastPath {
     this.batch = batch
     this.plan = plan
     this.rules = rules
+    this.#catchingUp = catchingUpFor(deps.replicas, quorum, plan.n)
     this.width = !isPaxosRead && asksAll(deps, plan) ? plan.n : quorum
     const mayRepair = this.width > quorum
     const isSingleKeyCall = sizeOf(call) === 1
@@ -79,7 +81,7 @@ export class ReadFastPath {
     const { readers, others } = ring.quorumsOf(name.partition)
     if (others !== null || this.#local === null) return false
     const order = options.spread ? rotated(readers, self, this.deps.random.next()) : readers
-    const targets = without(order, lastResorts(this.deps.replicas, self, readers, this.rules.quorum))
+    const targets = without(order, lastResorts(this.deps.replicas, self, readers, this.rules.quorum, this.#catchingUp))
     const own = targets.includes(self) ? this.#local(name, null) : null
     invariant(own !== 'as-expected', 'a replica answers "as expected" only to a read that expects a version')
     // The local copy cannot answer at once, for example because it is not durable yet.

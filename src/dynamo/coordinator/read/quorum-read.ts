@@ -20,6 +20,7 @@ import type { ClusterView } from '../../../core/membership/cluster-view.ts'
 import { readGuarantee, readOverlapNeeded, VOLATILE_QUORUM_MS_MAX } from '../../../core/quorum/guarantee.ts'
 import { readVerdict } from '../../../core/quorum/read-tally.ts'
 import { invariant } from '../../../errors.ts'
+import { sleep } from '../../../support/ports/clock.ts'
 import { diagnosticsOf, type Explanation } from '../explanation.ts'
 import type { FanOut, SharedFanOuts } from '../replicas/fan-out.ts'
 import type { Failure, Guarantee } from '../operations.ts'
@@ -27,7 +28,15 @@ import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from '../plan.t
 import { afterRound, afterWriteBack, beforeAnswer } from './read-decisions.ts'
 import type { ReadRoundResult } from './read-result.ts'
 import { mergeOfPrimaries, type OnLate, type ReadableReplicas, ReadRound, type ReadRoundParams } from './read-round.ts'
-import { asksAll, lastResorts, nearFirst, readOrder, type ReadTargetDeps, without } from './read-targets.ts'
+import {
+  asksAll,
+  catchingUpFor,
+  lastResorts,
+  nearFirst,
+  readOrder,
+  type ReadTargetDeps,
+  without,
+} from './read-targets.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import {
   writeBackPastFullDisks,
@@ -54,6 +63,8 @@ export interface ReadResult {
   readonly hinted: number
   /** The read relies on a resyncing replica, so a write that is based on it is not strict either. */
   readonly mayMissWrites: boolean
+  /** See `ReadRoundResult.mayBeBehind`. */
+  readonly mayBeBehind?: boolean | undefined
 }
 
 /** When a round began, and whom it asks. */
@@ -154,13 +165,15 @@ function runRound(
   mustInclude: DotSet | null,
   explanation: Explanation | null,
 ): Promise<ReadRoundResult> {
-  const last = lastResorts(deps.replicas, plan.self, primaries, plan.r)
+  const catchingUp = catchingUpFor(deps.replicas, plan.r, plan.n)
+  const last = lastResorts(deps.replicas, plan.self, primaries, plan.r, catchingUp)
   const params: ReadRoundParams = {
     self: plan.self,
     name: plan.name,
     conflict: policyOf(plan.settings).rule,
     primaries: last.length === 0 ? primaries : [...without(primaries, last), ...last],
     lastResorts: last.length,
+    catchingUp,
     fallbacks: plan.fallbacks,
     required: plan.r,
     sloppy: plan.sloppy,
@@ -240,6 +253,7 @@ function readResultOf(plan: KeyPlan, result: ReadRoundResult, asOfMs: number, pr
     replied: counts.counted.length,
     hinted: counts.fallbackCount,
     mayMissWrites: result.mayMissWrites,
+    mayBeBehind: result.mayBeBehind,
   }
 }
 
@@ -275,6 +289,8 @@ function mayRepliesBeOutdated(
 const READS_MAX = 3
 /** A round needs at least this much time, because the timers of peer requests are coarse. */
 const ROUND_MS_MIN = 10
+/** How long a read waits for the links of a node that has just woken, before it tries them again. */
+const RELINK_MS = 25
 
 export interface ReadUnderSettings {
   readonly plan: KeyPlan
@@ -311,7 +327,13 @@ export async function readUnderCurrentSettings(
       // A read before a write gets a share of the time that is left.
       readPlan = readPlanOf(plan)
     }
-    const found = await read(deps, readPlan, mustInclude, explanation, reads === 1 ? setUpFirst : setUpRound)
+    let found = await read(deps, readPlan, mustInclude, explanation, reads === 1 ? setUpFirst : setUpRound)
+    while (reach !== null && awaitsLinks(deps, readPlan, found)) {
+      await sleep(deps.clock, RELINK_MS)
+      const later = await read(deps, readPlan, mustInclude, explanation)
+      if (later.type !== 'read') break
+      found = later
+    }
     const again = planAgain(plan, deps.clusterView())
     if (again === plan || reads === READS_MAX) return { plan, found }
     const isOutOfTime = deps.clock.monotonic() + ROUND_MS_MIN >= plan.deadlineAt
@@ -323,6 +345,15 @@ export async function readUnderCurrentSettings(
       return { plan, found: found.guarantee === 'strict' ? { ...found, guarantee: 'eventual' } : found }
     plan = again
   }
+}
+
+/**
+ * Whether a read may lack a current replica only because this node has just woken from a pause. Its peers have then
+ * closed their links, although those may still seem open here.
+ */
+function awaitsLinks({ replicas, clock }: ReadingDeps, { deadlineAt }: KeyPlan, found: ReadResult | Failure): boolean {
+  if (found.type !== 'read' || !found.mayBeBehind) return false
+  return replicas.isWaking && clock.monotonic() + RELINK_MS + ROUND_MS_MIN < deadlineAt
 }
 
 function failureOf(plan: KeyPlan, result: ReadRoundResult, explanation: Explanation | null): Failure | null {

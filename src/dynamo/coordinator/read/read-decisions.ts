@@ -51,7 +51,7 @@ export type RoundState = 'reading-own' | 'asking' | 'hedged'
 
 /**
  * Whether a round waits for its requests in flight. It may do so although R is met, for a better result.
- * `mayMissWrites` says that the answers so far rely on a resyncing replica.
+ * `mayMissWrites` says that the answers so far rely on a replica that is resyncing or catching up.
  */
 export function whileInFlight(
   state: RoundState,
@@ -63,7 +63,7 @@ export function whileInFlight(
   if (quorum === 'failed') return 'finish'
   // Without the client's context the read fails, so that is worth waiting for until the deadline.
   if (!contextReached) return 'wait'
-  // A resyncing replica costs only the strict receipt, which is worth one hedge delay.
+  // Such a replica costs only freshness or the strict receipt, which is worth one hedge delay.
   return mayMissWrites && state !== 'hedged' ? 'wait' : 'finish'
 }
 

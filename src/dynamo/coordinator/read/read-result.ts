@@ -24,6 +24,8 @@ export interface ReadRoundResult {
   readonly primaries: readonly PrimaryAnswer[]
   /** Whether some of these primaries are resyncing, and the rest are too few to overlap every strict write. */
   readonly mayMissWrites: boolean
+  /** Whether the round relies on a primary that is catching up, because another has not answered. */
+  readonly mayBeBehind?: boolean
   /** The earliest hybrid time among these primaries. All of them have reached it. */
   readonly knownTime: HybridTime
   /**

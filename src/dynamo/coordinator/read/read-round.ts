@@ -41,6 +41,11 @@ export interface ReadRoundParams extends ReadParams {
   readonly overlap?: number
   /** How many of `primaries`, at their end, are asked only if the others do not suffice (`read-targets.ts`). */
   readonly lastResorts?: number
+  /**
+   * The members that are catching up. Each may have what another lacks, so the round asks on until R other primaries
+   * have answered or none is left. It waits for them until it hedges.
+   */
+  readonly catchingUp?: ReadonlySet<string>
   /** Ask all primaries but the last resorts at once, instead of only as many as R needs. */
   readonly askAll: boolean
   readonly mustInclude: DotSet | null
@@ -90,6 +95,8 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   #fallbackAnswered = false
   /** How many of the merged answers are from resyncing replicas. */
   #resyncing = 0
+  /** How many of the primaries that have answered are catching up. */
+  #catchingUp = 0
   readonly #resolve: (result: ReadRoundResult) => void
 
   constructor(
@@ -148,9 +155,15 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     const forQuorum = repliesMissing(this.#tally, this.#isLive())
     // Any replica may have the rest of the client's context, so they are asked one at a time.
     const forContext = this.#mustIncludeLeft.isEmpty ? 0 : 1
-    // A fallback cannot replace a resyncing primary.
-    const forOverlap = role === 'primary' ? this.#overlapMissing : 0
-    return Math.max(forQuorum, forContext, forOverlap)
+    // A fallback cannot replace a primary that is resyncing or catching up.
+    const forMissedWrites = role === 'primary' ? Math.max(this.#overlapMissing, this.#currentMissing) : 0
+    return Math.max(forQuorum, forContext, forMissedWrites)
+  }
+
+  /** How many more primaries must answer in place of those that are catching up. */
+  get #currentMissing(): number {
+    if (this.#catchingUp === 0) return 0
+    return Math.max(0, this.#params.required - (this.#primaryAnswers.length - this.#catchingUp))
   }
 
   /** How many more primaries must answer in place of resyncing ones. */
@@ -229,6 +242,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
 
   #notePrimary(member: string, answer: Answered): void {
     this.#primaryAnswers.push({ member, answer })
+    if (this.#params.catchingUp?.has(member)) this.#catchingUp++
     this.#expect ??= { keyState: answer.keyState, digest: null }
     if (answer.evictedUpTo) this.#evictedUpTo = Math.max(this.#evictedUpTo, answer.evictedUpTo)
   }
@@ -270,7 +284,8 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     const primariesMaySuffice = missing > 0 && missing <= this.open && this.#fallbacksAsked === 0
     if (primariesMaySuffice) return
     const verdict = readVerdict(this.#tally, live)
-    const action = whileInFlight(this.#state, verdict.state, this.#mustIncludeLeft.isEmpty, this.#overlapMissing > 0)
+    const mayMissWrites = this.#overlapMissing > 0 || this.#currentMissing > 0
+    const action = whileInFlight(this.#state, verdict.state, this.#mustIncludeLeft.isEmpty, mayMissWrites)
     if (action === 'finish') this.#finish(verdict)
   }
 
@@ -299,6 +314,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
       contextReached: this.#mustIncludeLeft.isEmpty,
       primaries: this.#primaryAnswers,
       mayMissWrites: this.#overlapMissing > 0,
+      mayBeBehind: this.#currentMissing > 0 && this.#primaryAnswers.length < this.#params.primaries.length,
       knownTime,
       latestTime,
       tally: this.#tally,

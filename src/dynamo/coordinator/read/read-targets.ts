@@ -2,6 +2,7 @@
 // same turn of the event loop make the same choice where they can, so that they share one batch.
 
 import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
+import { isMajority } from '../../../core/quorum/level.ts'
 import type { Random } from '../../../support/ports/random.ts'
 import { isClearlyFarther } from '../../link/distances.ts'
 import type { KeyPlan } from '../plan.ts'
@@ -32,7 +33,7 @@ export function slowLast(members: readonly string[], slow: ReadonlySet<string>):
 }
 
 /** What this node knows of how soon each member answers. */
-export type Responsiveness = Pick<Replicas, 'distances' | 'slow' | 'unwritable' | 'reachable'>
+export type Responsiveness = Pick<Replicas, 'distances' | 'slow' | 'unwritable' | 'catchingUp' | 'reachable'>
 
 /** The node that reads, and the bucket's settings. */
 export interface ReadOrigin {
@@ -40,7 +41,15 @@ export interface ReadOrigin {
   readonly settings: Pick<BucketSettings, 'eviction'>
 }
 
-const NONE_DISTANT: ReadonlySet<string> = new Set()
+const NO_MEMBERS: ReadonlySet<string> = new Set()
+
+/**
+ * The members that a read of `quorum` of `n` replicas does not rely on, because they are catching up. A read of a
+ * majority treats them like any other.
+ */
+export function catchingUpFor(replicas: Pick<Replicas, 'catchingUp'>, quorum: number, n: number): ReadonlySet<string> {
+  return isMajority(quorum, n) ? NO_MEMBERS : replicas.catchingUp
+}
 
 /**
  * The primaries that are clearly farther than each of the best `quorum`, so that a read would wait longer if it asked
@@ -56,12 +65,16 @@ export function distantAmong(
   quorum: number,
 ): ReadonlySet<string> {
   const { distances } = replicas
-  if (distances.size === 0 || settings.eviction) return NONE_DISTANT
+  if (distances.size === 0 || settings.eviction) return NO_MEMBERS
   const distanceOf = (member: string): number => (member === self ? 0 : (distances.get(member) ?? Infinity))
   const nearestFirst = primaries
     .filter((member) => replicas.reachable(member))
     .sort((a, b) => distanceOf(a) - distanceOf(b))
-  const best = slowLast(slowLast(nearestFirst, replicas.slow), replicas.unwritable).slice(0, quorum)
+  const currentFirst = slowLast(
+    slowLast(nearestFirst, replicas.slow),
+    catchingUpFor(replicas, quorum, primaries.length),
+  )
+  const best = slowLast(currentFirst, replicas.unwritable).slice(0, quorum)
   const quorumMs = Math.max(0, ...best.map(distanceOf))
   return new Set(primaries.filter((member) => isClearlyFarther(distances.get(member) ?? 0, quorumMs)))
 }
@@ -79,11 +92,24 @@ export function nearFirst(
 const NOBODY: readonly string[] = []
 
 /**
- * The unwritable primaries that a read does not need for its `quorum`. They stay behind for as long as their fault
- * lasts, and would often answer first. So a read asks them only if another primary fails or is late, even if it
- * otherwise asks all. Of those that are needed, this node is the first choice.
+ * The primaries that may lack writes, and would often answer first. A read asks them only if the others are too few,
+ * fail or are late, even if it otherwise asks all. First come those that are `catchingUp`, and then the unwritable ones,
+ * which stay behind for as long as their fault lasts.
  */
 export function lastResorts(
+  replicas: Replicas,
+  self: string,
+  primaries: readonly string[],
+  quorum: number,
+  catchingUp: ReadonlySet<string> = catchingUpFor(replicas, quorum, primaries.length),
+): readonly string[] {
+  const unwritable = unneededUnwritable(replicas, self, primaries, quorum)
+  if (catchingUp.size === 0) return unwritable
+  return [...without(primaries, unwritable).filter((member) => catchingUp.has(member)), ...unwritable]
+}
+
+/** The unwritable primaries that a read does not need for its `quorum`. If it needs one, it prefers this node. */
+function unneededUnwritable(
   replicas: Replicas,
   self: string,
   primaries: readonly string[],
