@@ -1,6 +1,7 @@
 // Computes the versions that replace expired ones, in buckets of every mode but `atomic`. For counters, sets and maps
 // the replacement must keep the removals (`data-type.ts`).
 
+import { writesOf } from '../causality/attempts.ts'
 import { DotSet } from '../causality/dot-set.ts'
 import { expiryMarkerOf, isExpiryMarker } from '../causality/expiry-marker.ts'
 import type { KeyState } from '../causality/key-state.ts'
@@ -17,6 +18,14 @@ function withType<Result>(mode: ConflictMode, use: <State>(type: DataType<State>
   if (mode === 'set') return use(SET)
   if (mode === 'map') return use(MAP)
   return null
+}
+
+/** The versions that have expired at `nowMs`. All attempts of an idempotent write expire together, with the earliest. */
+export function expiredAmong(versions: readonly Version[], nowMs: number): readonly Version[] {
+  const isExpired = (version: Version): boolean =>
+    version.content !== null && !isLive(version, nowMs) && !isMarker(version)
+  if (!versions.some(isExpired)) return []
+  return writesOf(versions).flatMap(({ write, attempts }) => (isExpired(write) ? attempts : []))
 }
 
 /** A marker is stored only if it frees at least this much, since it costs a WAL entry. */

@@ -10,6 +10,8 @@
 // version or the tombstone. So in those buckets a node purges only what it has also pulled from all other primaries,
 // which would have brought it such a touch. A replica accepts no touch once the value has expired or it has the
 // tombstone. In those buckets a purge also waits for the members' hints (`hint-horizon.ts`).
+//
+// In a bucket with a change feed, an expired version is not purged. It waits for the tombstone that the feed reports.
 
 import { IDEMPOTENCY_WINDOW_MS } from '../../core/causality/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -53,6 +55,8 @@ export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly mayMark: () => boolean
   /** Called on every pass for each key of an atomic bucket that is deleted or has expired. */
   readonly onExpiredRegister?: (name: KeyName) => void
+  /** Called on every pass for each key of another bucket with a feed that has a version which expired `agoMs` ago. */
+  readonly onUnrecordedExpiry?: (name: KeyName, agoMs: number) => void
 }
 
 /** The inputs to one pass over one partition. */
@@ -272,13 +276,15 @@ export class TombstoneGc {
 
   /** Prunes one record, and notes in its leaf what the next visit waits for. */
   #pruneEntry(entry: MemtableEntry, partition: PartitionId, leaf: number, pass: PartitionPass): void {
-    const { replica, storage, clockBoundMs } = this.#deps
+    const { replica, storage, clockBoundMs, steadyNow, onUnrecordedExpiry } = this.#deps
     invariant(!replica.isBootstrapping(partition), 'a bootstrapping replica prunes nothing')
     const rules = this.#rulesFor(entry.bucket, pass)
     const pruned = rules.hasRegisters
       ? this.#pruneRegister(entry, partition, rules)
       : replica.maintenance.prune(entry, partition, rules)
     this.#purged += pruned.purged
+    if (pruned.unrecordedAtMs !== undefined)
+      onUnrecordedExpiry?.({ partition, bucket: entry.bucket, key: entry.key }, steadyNow() - pruned.unrecordedAtMs)
     pass.due.note(leaf, pruned.againAtMs)
     if (!pruned.isWaiting) return
 
@@ -347,6 +353,7 @@ function rulesOf(
     expiredBeforeMs,
     heldFromMs: (hintHorizon?.heldFromMs(settings) ?? Infinity) - 2 * clockBoundMs,
     floor: held?.floor,
+    recordsExpiry: settings.changesSeconds > 0 && policy.servedBy !== 'registers',
     heldUntilMs: held?.nextAtMs,
     mode: settings.conflict,
     mayMark: criteria.mayMark && isFinalized,

@@ -63,7 +63,7 @@ export class Maintenance {
     }
     // A rewrite that frees little would take more of the disk's last space than it gives back.
     if (next && this.#storage.space.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
-      return { purged: 0, isWaiting: true, againAtMs: -Infinity }
+      return { ...pruned, purged: 0, isWaiting: true, againAtMs: -Infinity }
     if (pruned.purged > 0) {
       criteria.beforePurge?.()
       this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)

@@ -13,7 +13,7 @@ import type { KeyRecord, Merged } from '../../core/causality/record.ts'
 import { purge, strip } from '../../core/causality/record-pruning.ts'
 import type { Version } from '../../core/causality/version.ts'
 import { hasRemovals, MARKER_RETENTION_MS, removedAtMsOf } from '../../core/data-types/data-type.ts'
-import { withExpiryMarkers } from '../../core/data-types/expiry.ts'
+import { expiredAmong, withExpiryMarkers } from '../../core/data-types/expiry.ts'
 import { invariant } from '../../errors.ts'
 
 export interface PruneCriteria {
@@ -21,6 +21,8 @@ export interface PruneCriteria {
   readonly stable: DotSet
   /** In a bucket with a change feed, a dot is pruned only if this floor also covers it (`purge-floors.ts`). */
   readonly floor?: DotSet | undefined
+  /** Whether an expired version stays until a write has recorded its expiry, which a change feed needs. */
+  readonly recordsExpiry?: boolean
   /** A version may be purged if its `purgeTimeMs` is before this. */
   readonly purgeBeforeMs: number
   /** A version that was written at this time or later stays, because a hint may hold an older write (`repair/hint-horizon.ts`). */
@@ -44,6 +46,8 @@ export interface Pruned {
    * The next expiry of a version or token tombstone, on the same scale as `purgeBeforeMs`. Infinity if there is none.
    */
   readonly againAtMs: number
+  /** The earliest expiry that has yet to be recorded (`PruneCriteria.recordsExpiry`), if there is one. */
+  readonly unrecordedAtMs?: number | undefined
 }
 
 /**
@@ -65,7 +69,9 @@ export function pruneRecord(
   // A locked register only looks expired. It must survive even if this node has not learned its bucket's mode yet.
   if (record.versions.some(isLockedVersion)) return { ...stripRecord(record, clock, criteria), againAtMs: 0 }
 
-  const kept = purge(record, clock, criteria.stable, (version) => mayPurge(version, record, criteria))
+  const unrecorded = criteria.recordsExpiry ? expiredAmong(record.versions, criteria.purgeBeforeMs) : []
+  const isRecorded = unrecorded.length === 0
+  const kept = purge(record, clock, criteria.stable, (version) => isRecorded && mayPurge(version, record, criteria))
   if (kept !== record) assertProvedSafe(record, given)
   const next = kept && strip(kept, clock, criteria.stable, criteria.forgetTokensBeforeMs)
   const purged = record.versions.length - (next?.versions.length ?? 0)
@@ -84,7 +90,8 @@ export function pruneRecord(
     next: needsMarkers && mayMark ? { ...next, versions } : next,
     purged,
     isWaiting: isOverdue || !isStripped || (needsMarkers && !mayMark),
-    againAtMs: Math.min(...ahead, ...expiries),
+    againAtMs: isRecorded ? Math.min(...ahead, ...expiries) : -Infinity,
+    unrecordedAtMs: isRecorded ? undefined : Math.min(...unrecorded.map((one) => writtenExpiryOf(one) ?? Infinity)),
   }
 }
 

@@ -161,6 +161,7 @@ export class ReplicaService {
       budgetMs,
       conflict: policyOf(settings).rule,
       mode: settings.conflict,
+      hasFeed: settings.changesSeconds > 0,
       mergedAway,
       relaxesLimits: options.relaxesLimits,
       returnContext: !ignoresContext && (requester === clusterView.self || !primaries.includes(requester)),

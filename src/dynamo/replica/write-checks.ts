@@ -36,6 +36,7 @@ export interface CheckOptions {
   readonly conflict: Conflict
   /** The bucket's mode, where it is not the same as its merge rule. */
   readonly mode?: ConflictMode
+  readonly hasFeed?: boolean
   /**
    * Whether this is a hint from a member that is leaving. No node can join to add capacity until that member has left,
    * so the hint may use the room that a full storage keeps for repair.
@@ -116,7 +117,7 @@ export class WriteChecks {
         this.#onClientWrite(loggedBytes)
         return this.#whyNotClientWrite(proposed, moment, isOverQuota)
       case 'repair':
-        return this.#whyNotRepair(proposed)
+        return this.#whyNotRepair(proposed, options)
       case 'handoff':
         return this.#whyNotHandoff(proposed, options, isOverQuota)
     }
@@ -129,9 +130,10 @@ export class WriteChecks {
     return reasonToRefuse(this.#limits, isOverQuota, proposed, { wallMs: Infinity, time: moment.time })
   }
 
-  #whyNotRepair(proposed: Proposed): RefusalReason | null {
+  #whyNotRepair(proposed: Proposed, { hasFeed }: CheckOptions): RefusalReason | null {
     // On a full disk, do not record a read's expiry: later reads of the key would wait for that change to be durable.
-    return recordsExpiry(proposed) && this.#isDiskFull() ? 'storage-full' : null
+    // But in a bucket with a feed, nothing else frees the expired version.
+    return !hasFeed && recordsExpiry(proposed) && this.#isDiskFull() ? 'storage-full' : null
   }
 
   #whyNotHandoff({ before, merged }: Proposed, options: CheckOptions, isOverQuota: boolean): RefusalReason | null {

@@ -20,11 +20,11 @@ import type { Command } from '../../core/atomic/proposal.ts'
 import { decodeRegister, isLocked } from '../../core/atomic/register.ts'
 import { OpenWindow } from '../../core/atomic/result-window.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
+import { SweepQueue, type SweepThrottle } from '../../dynamo/coordinator/sweep-queue.ts'
 import type { ProposalBatchDeps } from './proposal-batch.ts'
 import type { Locks } from './locks.ts'
 import type { Proposer } from './proposer.ts'
 import { PaxosRound, type PaxosRoundDeps } from './paxos-round.ts'
-import { SweepQueue, type SweepThrottle } from './sweep-queue.ts'
 
 export interface SweeperDeps
   extends PaxosRoundDeps, Pick<ProposalBatchDeps, 'clusterView' | 'run' | 'nowMs' | 'background' | 'isLost'> {

@@ -36,6 +36,8 @@ type Ending = string
 const PAGE_MS_MAX = 10 * TIMEOUT_MS
 /** Once the cluster is idle, a consumer must catch up and its feed must fall silent within this time. */
 const REST_MS_MAX = 20_000
+/** The part of that time within which the feed must report an expiry. */
+const EXPIRY_MS_MAX = 12_000
 const RETRY_MS = 200
 const SILENT_NODES = 3
 
@@ -119,7 +121,7 @@ export class Consumer {
     // Only anti-entropy ends a resync, and until then such a bucket may have no strict reads.
     const isResyncing = cluster.hosts.some(({ node }) => node?.components?.resync.isActive)
     if (isResyncing && this.#bucket.settings.durability === 'memory' && !plan.repairOptions.antiEntropy) return false
-    if (!(await this.#catchUp(until))) return false
+    if (!(await this.#catchUp(until)) || !(await this.#awaitExpiries(until))) return false
     const { copy, isPartial } = this.#position
     const stored = isPartial ? [] : access.keysOf(this.#bucket).filter((key) => this.#selects(key))
     const keys = [...new Set([...stored, ...copy.states.keys()])]
@@ -134,6 +136,24 @@ export class Consumer {
       if (read) tally(operations, 'feed key checked')
       if (read && copy.differs(key, read, false)) copy.reportDifference(key, read)
     }
+    return true
+  }
+
+  /**
+   * Polls until the feed has reported the expiries so far, and returns whether the consumer is still caught up. It runs
+   * before the checker's strict reads, which would record those expiries themselves.
+   */
+  async #awaitExpiries(until: number): Promise<boolean> {
+    const { cluster, plan } = this.#world
+    // Tombstone GC finds the expired versions, and runs only together with anti-entropy.
+    if (!plan.repairOptions.antiEntropy) return true
+    const begunAt = cluster.time.now
+    const untold = (): string[] => this.#position.copy.expiredBy(begunAt)
+    while (untold().length > 0 && cluster.time.now < begunAt + EXPIRY_MS_MAX) {
+      await wait(cluster.time, RETRY_MS)
+      if (!(await this.#catchUp(until))) return false
+    }
+    for (const key of untold()) this.#position.copy.reportExpired(key)
     return true
   }
 

@@ -1,20 +1,21 @@
 // Makes an expiry permanent before a strict answer reports it (G15). Expiry is judged by clocks, and clocks can step
 // back, so the first strict read that finds an expired version replaces it with a tombstone on a write quorum. Values
-// that nobody reads after they expire cost nothing: tombstone GC purges them directly.
+// that nobody reads after they expire cost nothing: tombstone GC purges them directly. Only in a bucket with a change
+// feed does a node read them itself (`watch/expiry-sweeper.ts`).
 //
 // A tombstone would lose the removals of a counter, set or map, so their versions are joined into one instead.
 //
 // This is the last step of a read. Its tombstone is sent by `write/quorum-write.ts`, like any write.
 
-import { liveOf, tokenTombstonesOf, uniteTokenTombstones, writesOf } from '../../../core/causality/attempts.ts'
+import { liveOf, tokenTombstonesOf, uniteTokenTombstones } from '../../../core/causality/attempts.ts'
 import { compareDots, formatDot, sameDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import { expiryTimestampOf } from '../../../core/causality/hybrid-clock.ts'
 import { greatestTimestamp, isLive, type Version } from '../../../core/causality/version.ts'
 import type { KeyState } from '../../../core/causality/key-state.ts'
 import { keyStateDigest } from '../../../core/causality/key-state-digest.ts'
-import { hasRemovals, isMarker } from '../../../core/data-types/data-type.ts'
-import { joinedAfterExpiry } from '../../../core/data-types/expiry.ts'
+import { hasRemovals } from '../../../core/data-types/data-type.ts'
+import { expiredAmong, joinedAfterExpiry } from '../../../core/data-types/expiry.ts'
 import { invariant, race } from '../../../errors.ts'
 import { writeReceipt } from '../answers.ts'
 import { atBucketW, type KeyPlan } from '../plan.ts'
@@ -45,7 +46,7 @@ export class ExpiryRecorder {
    */
   record(plan: KeyPlan, read: ReadResult): ReadResult | Promise<ReadResult> {
     if (read.guarantee !== 'strict') return read
-    const expired = expiredIn(read)
+    const expired = expiredAmong(read.keyState.versions, read.asOfMs)
     if (expired.length === 0) return read
     // The primaries of a strict read agree on the expiry, but this node may be the only such primary.
     if (!this.#deps.isClockConfirmed()) return { ...read, guarantee: 'eventual' }
@@ -107,12 +108,4 @@ export class ExpiryRecorder {
     if (isNotApplied(result)) this.#deps.dotAllocator.abandon(plan.name.partition, version.dot)
     return writeReceipt(effectivePlan, result).guarantee === 'strict' ? keyState : null
   }
-}
-
-/** The read's expired versions. All attempts of an idempotent write expire together, with the earliest. */
-function expiredIn({ keyState, asOfMs }: ReadResult): readonly Version[] {
-  const isExpired = (version: Version): boolean =>
-    version.content !== null && !isLive(version, asOfMs) && !isMarker(version)
-  if (!keyState.versions.some(isExpired)) return []
-  return writesOf(keyState.versions).flatMap(({ write, attempts }) => (isExpired(write) ? attempts : []))
 }

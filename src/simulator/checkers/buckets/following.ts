@@ -85,7 +85,22 @@ export class FollowerCopy {
     }
   }
 
-  /** Whether the copy differs from a strict read. `isExpiryTold` is false for a feed, which need not report an expiry. */
+  /** The keys that the copy holds with a value, or a part of one, that has clearly expired by the virtual time `at`. */
+  expiredBy(at: number): string[] {
+    const beforeMs = WALL_EPOCH_MS + at - expirySlackMs(this.#world)
+    const hasExpired = (state: State): boolean =>
+      state.type === 'found' &&
+      [state.changesAtMs, ...state.versions.map(({ expiresAtMs }) => expiresAtMs)].some(
+        (ms) => (ms ?? Infinity) < beforeMs,
+      )
+    return [...this.states].filter(([, state]) => hasExpired(state)).map(([key]) => key)
+  }
+
+  reportExpired(key: string): void {
+    this.#violate(key, `is not told that ${key} has expired`)
+  }
+
+  /** Whether the copy differs from a strict read. `isExpiryTold` is false for a feed, which reports an expiry later. */
   differs(key: string, read: State, isExpiryTold: boolean): boolean {
     const held = this.states.get(key)
     // A touch keeps the ETag, so a watcher does not hear of it.

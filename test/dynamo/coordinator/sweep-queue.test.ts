@@ -1,7 +1,7 @@
 // The sweeper takes small batches with pauses, and works harder the longer its keys have waited.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { DOUBLING_MS, PATIENCE_MS, SweepQueue } from '../../../src/extensions/atomic/sweep-queue.ts'
+import { DOUBLING_MS, PATIENCE_MS, SweepQueue } from '../../../src/dynamo/coordinator/sweep-queue.ts'
 import { SystemClock } from '../../../src/server/io/system-clock.ts'
 
 const BATCH_MS = 100

@@ -1,7 +1,8 @@
-// The keys that wait for the sweeper. Each worker takes those that have arrived, up to a limit, as one batch.
+// The keys that wait for a sweeper (`atomic/sweeper.ts`, `watch/expiry-sweeper.ts`). Each worker takes those that have
+// arrived, up to a limit, as one batch.
 //
 // Every replica handles a batch in one turn of its event loop, and clients wait behind it, so batches are small. But
-// clients can create expiring keys without end, and a batch takes three round trips that are as slow as the clients' own.
+// clients can create expiring keys without end, and a batch takes round trips that are as slow as the clients' own.
 // So the effort follows the wait of the oldest key: at first one worker pauses between its batches, then the pauses end,
 // and then the workers double until the queue shrinks. The share of a busy node that they get grows with their number.
 
@@ -14,7 +15,7 @@ export interface SweepThrottle {
   afterRequests(ms: number): Promise<void>
 }
 
-interface SweepQueueDeps {
+export interface SweepQueueDeps {
   readonly clock: Clock
   readonly background: (work: Promise<void>) => void
   readonly isServing: () => boolean
@@ -68,6 +69,11 @@ export class SweepQueue {
     if (this.#workers === 0 || this.#limits.newThrottle === undefined) this.#addWorker()
   }
 
+  /** Whether keys have waited for so long that the workers no longer pause. */
+  get isBehind(): boolean {
+    return this.#overdueMs >= 0
+  }
+
   #addWorker(): void {
     if (this.#workers < this.#workersWanted) this.#deps.background(this.#work())
   }
@@ -91,7 +97,7 @@ export class SweepQueue {
       await Promise.resolve()
       const throttle = this.#limits.newThrottle?.()
       while (this.#waiting.size > 0 && this.#workers <= this.#workersWanted) {
-        if (throttle !== undefined && !throttle.isUrgent && this.#overdueMs < 0) await this.#sweepAndPause(throttle)
+        if (throttle !== undefined && !throttle.isUrgent && !this.isBehind) await this.#sweepAndPause(throttle)
         else await this.#sweepBatch(this.#limits.keysMax)
         if (this.#waiting.size > 0) this.#addWorker()
       }
