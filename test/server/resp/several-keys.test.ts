@@ -79,11 +79,12 @@ it('lets one of the clients succeed that race with WATCH, MSETNX or RENAME', asy
 
 it('leaves the keys of one MSET when several race, and fails none of them', async () => {
   const clients = await Promise.all(range(9).map((node) => clientOf(node)))
+  const reader = await clientOf(0)
   for (const round of range(8)) {
     const keys = range(4).map((at) => `raced:${round % 2}:${at}`)
     const replies = clients.map((client, at) => client.send('MSET', ...keys.flatMap((key) => [key, at])))
     expect(await Promise.all(replies)).toEqual(clients.map(() => '+OK'))
-    const [, ...values] = (await clients[0]?.send('MGET', ...keys)) as string[]
+    const [, ...values] = (await reader.send('MGET', ...keys)) as string[]
     expect(new Set(values).size).toBe(1)
   }
 })
