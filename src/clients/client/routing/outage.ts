@@ -7,11 +7,11 @@ const ABSENT: readonly unknown[] = ['unreachable', 'failed', 'filling', 'refused
 
 /**
  * Whether another attempt at the same address would fail too, until something is repaired. That does not hold for a
- * quorum that was missed although enough replicas are up, as under contention. Nor does a timeout prove it, because a
- * busy node causes timeouts too.
+ * quorum that was missed although enough replicas are up, as under contention. Nor does a failure of the address itself
+ * prove it, because the address may be a load balancer's: `Endpoint.isDown` judges those.
  */
 export function showsOutage({ fault, code, problem: { replicas, required } = {} }: Failure): boolean {
-  if (fault !== 'cluster') return fault === 'node' && code !== 'timeout'
+  if (fault !== 'cluster') return false
   if (code !== 'quorum-not-met' || !Array.isArray(replicas)) return true
   const absent = replicas.filter((replica) => isRecord(replica) && ABSENT.includes(replica['answer'])).length
   return absent > 0 && replicas.length - absent < Number(required)
