@@ -13,10 +13,10 @@ function backlogOfTwo() {
   return { backlog: new Backlog({ endpoints }), a: endpoints[0]!, b: endpoints[1]! }
 }
 
-test('the delay is proportional to the operations or the bytes ahead, and small for 200 callers', () => {
+test('the delay is proportional to the writes or the bytes ahead, and small for 200 callers', () => {
   const { backlog, a } = backlogOfTwo()
   backlog.valueBytes = 200 * 100
-  expect([1, 200, 2000].map((operations) => backlog.delayMs(a, operations))).toEqual([40, 400, 4000])
+  expect([1, 200, 2000].map((writes) => backlog.delayMs(a, writes))).toEqual([40, 400, 4000])
   backlog.valueBytes = 3_000_000
   expect(backlog.delayMs(a, 1)).toBe(6000)
 })

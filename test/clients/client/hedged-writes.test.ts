@@ -2,6 +2,7 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Bucket, connect } from '../../../src/clients/client/index.ts'
+import { Backlog } from '../../../src/clients/client/routing/backlog.ts'
 import { clock } from '../../../src/clients/client/time.ts'
 import { type Fence, parseFence } from '../../../src/core/fence.ts'
 import { type Answer, problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
@@ -146,6 +147,18 @@ describe('a plain write', () => {
       expect(retry.at).toBeLessThan(Number(attempt.headers['quorate-deadline']) - clock.originMs)
     },
   )
+
+  test('has a fence that does not grow with the reads beside it', async () => {
+    const unbatched = (_: boolean, { path }: Received): Answer => (path === '/v1/batch' ? { status: 404, body: {} } : STORED)
+    const { bucket } = await members(unbatched, FEATURES, SETTINGS)
+    using delayMs = vi.spyOn(Backlog.prototype, 'delayMs')
+    const stop = new AbortController()
+    const reads = bucket.getMany([...'abcdefghij'], { signal: stop.signal }).catch(() => [])
+    await bucket.set('k', 1)
+    stop.abort()
+    await reads
+    expect(new Set(delayMs.mock.calls.map(([, writes]) => writes))).toEqual(new Set([1]))
+  })
 
   test('has a fence right after its bucket was created', async () => {
     const { first, alias, second } = await members(() => STORED, FEATURES, SETTINGS)

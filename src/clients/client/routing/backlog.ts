@@ -10,8 +10,8 @@ import type { Topology } from './topology.ts'
 
 /** A new connection takes two round trips, and the client's estimate of the nodes' time and the request half of one each. */
 const ROUND_TRIPS = 3
-/** A node runs 128 operations of a batch at a time, so this allows each about 250 ms. */
-const MS_PER_OPERATION = 2
+/** A node runs 128 operations of a batch at a time, so this allows each write about 250 ms. Reads are too cheap to count. */
+const MS_PER_WRITE = 2
 /** The bandwidth that is assumed until an upload has shown another, and the least that is assumed: 8 and 1 Mbit/s. */
 const BYTES_PER_MS_ASSUMED = 1000
 const BYTES_PER_MS_MIN = 125
@@ -38,11 +38,11 @@ export class Backlog {
     return this.valueBytes / (BANDWIDTH_SHARE * this.#bandwidthOf(endpoint))
   }
 
-  /** How long a request may take to start, if `operations` are in flight to its node. */
-  delayMs(endpoint: Endpoint, operations: number): number {
+  /** How long a request may take to start, if `writes` are in flight to its node. */
+  delayMs(endpoint: Endpoint, writes: number): number {
     // An address that has never answered is taken to be as far away as the farthest that has.
     const distanceMs = endpoint.distanceMs ?? Math.max(0, ...this.#topology.endpoints.map((one) => one.distanceMs ?? 0))
-    return ROUND_TRIPS * distanceMs + Math.max(operations * MS_PER_OPERATION, this.uploadMs(endpoint))
+    return ROUND_TRIPS * distanceMs + Math.max(writes * MS_PER_WRITE, this.uploadMs(endpoint))
   }
 
   /** Learns from a request with this many bytes of values. One that misses its fence or its time limit may show a slower link. */
