@@ -6,13 +6,16 @@
 // bucket keeps its mode, so there the adapter detects a deletion by the ETag of the settings instead.
 
 import { checkOptions, CLIENT_OPTIONS, invalid } from '../client/arguments.ts'
+import { canonicalSettings } from '../client/buckets/settings.ts'
 import { isConflict, QuorateError } from '../client/errors/errors.ts'
 import { OF_ADAPTER } from '../client/session/advice.ts'
+import { TIMEOUT_MS } from '../client/time.ts'
 import { bucketPath } from '../client/transport/http.ts'
 import {
   AuthError,
   type Bucket,
   type BucketChanges,
+  type BucketOptions,
   type BucketSettings,
   type Client,
   type ClientOptions,
@@ -40,6 +43,8 @@ export interface ConnectionOptions extends ClientOptions {
    *
    * After a deletion, the adapter creates the bucket again with `settings` or those that it last saw, unless the bucket
    * was never configured.
+   *
+   * The session store's quorums are sloppy only if these settings say `sloppy: true`, whatever its bucket has.
    */
   readonly settings?: BucketChanges | undefined
 }
@@ -51,12 +56,13 @@ export interface BucketNeeds {
   readonly ownOptions: readonly string[]
   readonly defaultBucket: string
   readonly defaultSettings: BucketChanges
+  /** Whether only primary replicas count towards a quorum, unless the caller's settings say `sloppy: true`. */
+  readonly isStrict?: boolean
   /** Returns why the adapter cannot use a bucket with these settings, or null if it can. */
   readonly whyUnusable: (settings: Partial<Pick<BucketSettings, 'conflict'>>) => string | null
 }
 
 const OPTIONS = ['client', 'url', 'bucket', 'settings']
-const HANDLE = { [OF_ADAPTER]: true }
 
 const N_DEFAULT = 3
 /** A write is retried only if the bucket was deleted again during the previous attempt. */
@@ -76,7 +82,7 @@ export class Connection<T> {
   /** How often a write was repeated because the bucket had been deleted. */
   repeatedWrites = 0
   readonly #reader: Bucket<T>
-  readonly #codec: Codec<T>
+  readonly #handleOptions: BucketOptions<T> & { readonly [OF_ADAPTER]: true }
   readonly #needs: BucketNeeds
   readonly #settings: BucketChanges | undefined
   readonly #ownsClient: boolean
@@ -102,11 +108,17 @@ export class Connection<T> {
     if (client !== undefined && extra !== undefined)
       throw invalid(`${needs.adapter} does not take the option ${JSON.stringify(extra[0])} together with a client`)
     this.client = client ?? createClient(url ?? [], clientOptions)
-    this.#reader = this.client.bucket(bucket, { ...HANDLE, codec })
-    this.#codec = codec
+    const isStrict = needs.isStrict === true && canonicalSettings(settings ?? {})['sloppy'] !== true
+    this.#handleOptions = { [OF_ADAPTER]: true, codec, sloppy: isStrict ? false : undefined }
+    this.#reader = this.client.bucket(bucket, this.#handleOptions)
     this.#needs = needs
     this.#settings = settings
     this.#ownsClient = client === undefined
+  }
+
+  /** The client's default timeout. */
+  get timeoutMs(): number {
+    return Reflect.get(this.client, TIMEOUT_MS) as number
   }
 
   /** Returns a handle for reads, which create nothing. */
@@ -180,7 +192,7 @@ export class Connection<T> {
     this.#lastSeen = configured ?? this.#lastSeen
     const { conflict, durability, n } = settings
     const expectConflict = newMode === null ? conflict : undefined
-    const handle = this.client.bucket(this.#reader.name, { ...HANDLE, codec: this.#codec, expectConflict })
+    const handle = this.client.bucket(this.#reader.name, { ...this.#handleOptions, expectConflict })
     // A bucket with keys accepts only the default durability and N, so other values must be set before the write.
     const watch = durability === 'durable' && n === N_DEFAULT ? 'after-new-keys' : 'before-each-write'
     const target: Target<T> = { handle, watch: configured?.conflict === 'siblings' ? watch : 'never' }

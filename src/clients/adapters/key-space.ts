@@ -2,10 +2,12 @@
 //
 // Calls take effect in order, even if nobody awaits them. The client keeps the order on each key, but a *bulk call*,
 // which writes many keys, reaches most of them later. If other calls waited for it, a long `clear` would stop the
-// application. Instead, a call on a key first makes the bulk calls start their writes of that key.
+// application. Instead, a call on a key first makes the bulk calls start their writes of that key. If the last of those
+// writes is a clear's, a read simply misses.
 
 import { isUtf8 } from 'node:buffer'
 import { deserialize, serialize } from 'node:v8'
+import { invalid } from '../client/arguments.ts'
 import { deferred } from '../client/deferred.ts'
 import type { Bucket, Client, Codec } from '../client/index.ts'
 import { type BucketNeeds, Connection, type ConnectionOptions, ttlOf } from './connection.ts'
@@ -49,15 +51,27 @@ export interface Write {
   readonly ttlMs?: number | undefined
 }
 
-/** Starts the writes of this key that a bulk call has not started yet. */
-type StartWrites = (key: string) => void
+interface WriteMany {
+  readonly type: 'write-many'
+  readonly unstarted: Map<string, Write[]>
+  readonly started: Map<Write, Promise<boolean>>
+}
+
+interface Clear {
+  readonly type: 'clear'
+  readonly prefix: string
+  /** The keys that were deleted ahead of the listing, for a later call that may have set them again. */
+  readonly deleted: Map<string, Promise<boolean>>
+}
+
+type BulkCall = WriteMany | Clear
 
 export class KeySpace {
   readonly #connection: Connection<unknown>
   /** By stored key. */
   readonly #pending = new PendingWrites()
-  /** The bulk calls that have writes left to start, oldest first, each with its result. */
-  readonly #bulkCalls = new Map<StartWrites, Promise<unknown>>()
+  /** The bulk calls that have not ended, oldest first, each with its result. */
+  readonly #bulkCalls = new Map<BulkCall, Promise<unknown>>()
 
   constructor(options: ConnectionOptions, needs: Pick<BucketNeeds, 'adapter' | 'ownOptions' | 'defaultBucket'>) {
     this.#connection = new Connection(
@@ -77,6 +91,7 @@ export class KeySpace {
   }
 
   async get(key: string): Promise<Item | undefined> {
+    if (this.#yetToWrite(key).at(-1)?.type === 'clear') return undefined
     this.#startBulkWrites(key)
     const stored = storedKey(key)
     const earlier = this.#pending.of(stored)
@@ -97,12 +112,7 @@ export class KeySpace {
   writeMany(writes: readonly Write[]): Promise<boolean[]> {
     const unstarted = Map.groupBy(writes, ({ key }) => key)
     const started = new Map<Write, Promise<boolean>>()
-    const startWrites: StartWrites = (key) => {
-      for (const write of unstarted.get(key) ?? []) started.set(write, this.#start(write))
-      unstarted.delete(key)
-      if (unstarted.size === 0) this.#bulkCalls.delete(startWrites)
-    }
-    return this.#runBulkCall(startWrites, () =>
+    return this.#runBulkCall({ type: 'write-many', unstarted, started }, () =>
       inGroups(writes, (write) => {
         this.#startBulkWrites(write.key)
         return started.get(write) as Promise<boolean>
@@ -127,14 +137,10 @@ export class KeySpace {
   }
 
   clear(prefix: string): Promise<void> {
-    const ready = this.#forListing()
-    // The keys that were deleted ahead of the listing, for a later call that may have set them again.
+    // The order of two clears does not matter, so they run side by side.
+    const ready = this.#forListing(({ type }) => type !== 'clear')
     const deleted = new Map<string, Promise<boolean>>()
-    const startWrites: StartWrites = (key) => {
-      const stored = storedKey(key)
-      if (key.startsWith(prefix) && !deleted.has(stored)) deleted.set(stored, this.#delete(stored))
-    }
-    return this.#runBulkCall(startWrites, async () => {
+    return this.#runBulkCall({ type: 'clear', prefix, deleted }, async () => {
       const bucket = await ready
       const { eviction } = await this.client.bucketSettings(bucket.name)
       // Any replica of a cache may answer a read alone, and hold keys that the others have evicted.
@@ -154,24 +160,44 @@ export class KeySpace {
     return this.#connection.close()
   }
 
-  async #runBulkCall<Result>(startWrites: StartWrites, run: () => Promise<Result>): Promise<Result> {
+  async #runBulkCall<Result>(call: BulkCall, run: () => Promise<Result>): Promise<Result> {
     const result = deferred<Result>()
-    this.#bulkCalls.set(startWrites, result.promise)
+    this.#bulkCalls.set(call, result.promise)
     result.resolve(run())
     try {
       return await result.promise
     } finally {
-      this.#bulkCalls.delete(startWrites)
+      this.#bulkCalls.delete(call)
     }
   }
 
-  #startBulkWrites(key: string): void {
-    for (const startWrites of this.#bulkCalls.keys()) startWrites(key)
+  /** The bulk calls that have not started their write of this key, oldest first. */
+  #yetToWrite(key: string): BulkCall[] {
+    return [...this.#bulkCalls.keys()].filter((call) =>
+      call.type === 'clear' ? key.startsWith(call.prefix) && !call.deleted.has(storedKey(key)) : call.unstarted.has(key),
+    )
   }
 
-  /** Returns the bucket once all earlier writes have ended. */
-  async #forListing(): Promise<Bucket<unknown>> {
-    await Promise.allSettled([this.#pending.all(), ...this.#bulkCalls.values()])
+  #startBulkWrites(key: string): void {
+    // Consecutive clears share one delete.
+    let deletion: Promise<boolean> | null = null
+    for (const call of this.#yetToWrite(key)) {
+      if (call.type === 'clear') {
+        const stored = storedKey(key)
+        deletion ??= this.#delete(stored)
+        call.deleted.set(stored, deletion)
+      } else {
+        deletion = null
+        for (const write of call.unstarted.get(key) ?? []) call.started.set(write, this.#start(write))
+        call.unstarted.delete(key)
+      }
+    }
+  }
+
+  /** Returns the bucket once the earlier writes, and the earlier bulk calls that `matters` accepts, have ended. */
+  async #forListing(matters: (call: BulkCall) => boolean = () => true): Promise<Bucket<unknown>> {
+    const bulkResults = [...this.#bulkCalls].filter(([call]) => matters(call)).map(([, result]) => result)
+    await Promise.allSettled([this.#pending.all(), ...bulkResults])
     return this.#connection.forReads()
   }
 
@@ -209,6 +235,7 @@ function entryOf(stored: string, content: unknown): KeyedValue {
 
 /** Null stores a value without expiry, and undefined leaves the expiry to the bucket. */
 function ttlOptionOf(ttlMs: number | undefined): ReturnType<typeof ttlOf> | null | undefined {
+  if (Number.isNaN(ttlMs)) throw invalid('ttl must be a number (got NaN)')
   if (ttlMs === Infinity) return null
   return ttlMs ? ttlOf(ttlMs) : undefined
 }

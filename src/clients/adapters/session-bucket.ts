@@ -64,6 +64,8 @@ export class SessionBucket {
         ownOptions: ['ttl'],
         defaultBucket: 'sessions',
         defaultSettings: { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' },
+        // With sloppy quorums, one side of a partition could serve a session that the other has ended.
+        isStrict: true,
         whyUnusable: ({ conflict }) =>
           conflict === 'siblings'
             ? null
@@ -72,6 +74,10 @@ export class SessionBucket {
       CODEC,
     )
     this.#defaultTtlMs = defaultTtlMs
+  }
+
+  get timeoutMs(): number {
+    return this.#connection.timeoutMs
   }
 
   /** Reads a session. If it is destroyed, the state has no record. */

@@ -7,6 +7,8 @@ import { EventEmitter } from 'node:events'
 import { callbackify, promisify } from 'node:util'
 import { deferred } from '../client/deferred.ts'
 import { invalid } from '../client/arguments.ts'
+import { TimeoutError } from '../client/errors/errors.ts'
+import { clearTimeout, setTimeout } from '../client/time.ts'
 import type { ConnectionOptions } from './connection.ts'
 import { createSession, generate } from './express-session.ts'
 import { forEachListed } from './in-groups.ts'
@@ -133,7 +135,7 @@ export class QuorateStore extends EventEmitter {
   }
 
   async #get(id: string): Promise<object | null> {
-    await pending.of(id)
+    await this.#inTime('read', pending.of(id))
     const { record, context } = await this.#sessions.load(id)
     if (record === null) return null
     const origins = this.#origins
@@ -162,10 +164,11 @@ export class QuorateStore extends EventEmitter {
     const previous = this.#origins.get(session)
     const next = deferred<Origin | null>()
     this.#origins.set(session, next.promise)
-    let origin = (await previous) ?? null
+    let origin: Origin | null = null
     try {
+      origin = (await this.#inTime('save', previous)) ?? null
       if (origin?.id !== id) {
-        await earlier
+        await this.#inTime('save', earlier)
         const { record, markerTtlMs, context } = await this.#sessions.load(id)
         if (markerTtlMs !== null || (record === null && which === 'cookie')) return
         origin = { id, record: record ?? EMPTY_RECORD, context }
@@ -175,8 +178,20 @@ export class QuorateStore extends EventEmitter {
       origin = { ...origin, record: revise(origin.record, saved, Date.now()) }
       origin = { ...origin, context: await this.#sessions.save(id, origin.record, origin.context) }
     } finally {
-      next.resolve(origin)
+      next.resolve(origin ?? previous ?? null)
     }
+  }
+
+  /** Waits for earlier writes of a session. They run one after the other, so their own timeouts would add up. */
+  async #inTime<Result>(verb: 'read' | 'save', earlier: Promise<Result> | undefined): Promise<Result | undefined> {
+    if (earlier === undefined) return undefined
+    const { timeoutMs } = this.#sessions
+    const late = deferred<never>()
+    const timer = setTimeout(() => {
+      const message = `the ${verb} of a session timed out after ${timeoutMs} ms, while it waited for earlier saves of that session`
+      late.reject(new TimeoutError('timeout', message, { outcome: verb === 'save' ? 'not-applied' : undefined }))
+    }, timeoutMs)
+    return Promise.race([earlier, late.promise]).finally(() => clearTimeout(timer))
   }
 
   #forEach(call: (id: string, record: SessionRecord) => unknown): Promise<void> {

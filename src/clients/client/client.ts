@@ -33,7 +33,7 @@ import { noClusterAdvice } from './routing/no-cluster.ts'
 import { type AnyOpenOptions, BucketOpening, type Opener } from './buckets/opening.ts'
 import { withRetries } from './routing/retry.ts'
 import { Session } from './session/session.ts'
-import { clearTimeout, clock, setTimeout } from './time.ts'
+import { clearTimeout, clock, setTimeout, TIMEOUT_MS } from './time.ts'
 import { lacksToken, TOKEN_RULE, trimmedToken } from './requests/token-source.ts'
 import type {
   BucketChanges,
@@ -146,6 +146,10 @@ class ClusterClient implements Client {
     this.#session = session
     this.#computations = new Computations(session)
     this.#locks = new Locks(session)
+  }
+
+  get [TIMEOUT_MS](): number {
+    return this.#session.timeoutMs
   }
 
   bucket<T>(name: string, options: BucketOptions<T> = {}): Bucket<T> {

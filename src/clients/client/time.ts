@@ -26,6 +26,9 @@ export const backgroundClock: SilenceClock = {
   },
 }
 
+/** The property of a client that has its default timeout in milliseconds, which also limits the waits of an adapter. */
+export const TIMEOUT_MS: unique symbol = Symbol.for('quorate.timeoutMs')
+
 export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }

@@ -7,6 +7,7 @@ import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { QuorateStore } from '../../../src/clients/adapters/session.ts'
 import quorateDriver from '../../../src/clients/adapters/unstorage.ts'
 import { deferred } from '../../../src/clients/client/deferred.ts'
+import type { Bucket } from '../../../src/clients/client/index.ts'
 import { serve } from '../client/served-node.ts'
 
 vi.setConfig({ testTimeout: 60_000 })
@@ -66,6 +67,19 @@ describe('sessions', () => {
     await expect(save).rejects.toMatchObject({ outcome: 'not-applied' })
     expect(await read).toMatchObject({ user: 'ann' })
   })
+
+  test('a read or save waits for earlier saves only until its timeout', async () => {
+    const served = await serve()
+    const token = deferred<string>()
+    const stuck: unknown = new QuorateStore({ client: served.client({ token: () => token.promise }) }).set('late', {})
+    const store = new QuorateStore({ client: served.client({ timeout: 50 }) })
+    const session = sessionOf('ann')
+    const timedOut = { reason: { name: 'TimeoutError', outcome: 'not-applied' } }
+    const calls = [store.get('late'), store.set('late', session), store.touch('late', session)]
+    expect(await Promise.allSettled(calls)).toMatchObject([{ reason: { name: 'TimeoutError' } }, timedOut, timedOut])
+    token.resolve('admin')
+    await stuck
+  })
 })
 
 describe('Keyv and unstorage', () => {
@@ -99,6 +113,19 @@ describe('Keyv and unstorage', () => {
     expect(await Promise.all(after)).toEqual([undefined, true, true, 'new'])
     expect(Object.fromEntries(await listed)).toEqual({ again: 'new', [LONG_KEY]: 'new' })
     await Promise.all([...before, cleared])
+  })
+
+  test('beside many clears, a read sends nothing, and a write sends one delete', async () => {
+    const { admin } = await serve()
+    const keyv = new KeyvQuorate(admin)
+    await keyv.setMany(['read', 'written'].map((key) => ({ key, value: 'old' })))
+    using deletes = vi.spyOn(Object.getPrototypeOf(admin.bucket('keyv')) as Bucket<unknown>, 'delete')
+    const clears = Array.from({ length: 20 }, () => keyv.clear())
+    const calls = [keyv.get('read'), keyv.get('absent'), keyv.set('written', 'new'), keyv.get('written')]
+    expect(await Promise.all(calls)).toEqual([undefined, undefined, true, 'new'])
+    await Promise.all(clears)
+    expect(deletes.mock.calls.map(([key]) => key).filter((key) => key !== '/read')).toEqual(['/written'])
+    expect(await Array.fromAsync(keyv.iterator())).toEqual([['written', 'new']])
   })
 
   test('a read gets the old value after writes that fail', async () => {
