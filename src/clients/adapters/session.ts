@@ -6,8 +6,10 @@
 import { EventEmitter } from 'node:events'
 import { callbackify, promisify } from 'node:util'
 import { deferred } from '../client/deferred.ts'
-import { invalid } from '../client/arguments.ts'
-import { TimeoutError } from '../client/errors/errors.ts'
+import { beforeWrite, invalid } from '../client/arguments.ts'
+import { messageOf, TimeoutError } from '../client/errors/errors.ts'
+import type { Fields } from '../client/operations.ts'
+import { checkJsonPart } from '../client/values/losses.ts'
 import { clearTimeout, setTimeout } from '../client/time.ts'
 import type { ConnectionOptions } from './connection.ts'
 import { createSession, generate } from './express-session.ts'
@@ -158,7 +160,7 @@ export class QuorateStore extends EventEmitter {
 
   async #save(id: string, session: object, which: 'all' | 'cookie'): Promise<void> {
     // The application may change the object while this call waits.
-    const fields = JSON.parse(JSON.stringify(session)) as SessionFields
+    const fields = JSON.parse(which === 'all' ? jsonOf(session) : JSON.stringify(session)) as SessionFields
     // This save is not pending yet, so it cannot wait for itself or for a later one.
     const earlier = pending.of(id)
     const previous = this.#origins.get(session)
@@ -202,6 +204,20 @@ export class QuorateStore extends EventEmitter {
     const visited = pending.all().then(() => forEachListed(this.#sessions.ids(), (id) => hidingId(id, visit(id))))
     return hidingId(null, visited)
   }
+}
+
+/** Refuses what JSON would lose, except for methods and the cookie, which are the middleware's and not the session's data. */
+function jsonOf(session: object): string {
+  return beforeWrite(() => {
+    try {
+      return JSON.stringify(session, function (this: Fields, name: string, part: unknown): unknown {
+        if (typeof part === 'function') return undefined
+        return name === 'cookie' && part ? JSON.parse(JSON.stringify(part)) : checkJsonPart.call(this, name, part)
+      })
+    } catch (error) {
+      throw invalid(`the session cannot be stored: ${messageOf(error)}`, 'bad-value', error)
+    }
+  })
 }
 
 /**

@@ -14,27 +14,10 @@ export class Warnings {
     this.#given = isOn ? new Set() : null
   }
 
-  lossyUpdate(bucket: string, isLww: boolean): void {
-    const why = isLww ? 'has conflict=lww' : 'is not atomic and its handle has no merge function'
-    const advice = `use a bucket with conflict=atomic, or ${isLww ? 'a siblings bucket with ' : ''}a merge function`
-    this.#warn('QUORATE_LOSSY_UPDATE', bucket, `${why}, so update can lose a concurrent change; ${advice}`)
-  }
-
-  lossyValue(bucket: string, key: string, loss: string): void {
-    const advice = 'check or convert the value before you write it'
-    this.#warn('QUORATE_LOSSY_VALUE', bucket, `cannot hold the value for ${shown(key)} exactly: ${loss}; ${advice}`)
-  }
-
-  /** Warns about an expiry in 1970, which is the result of passing seconds instead of milliseconds. */
-  checkExpiry(bucket: string, key: string, expiresAtMs: number): void {
-    if (new Date(expiresAtMs).getUTCFullYear() !== 1970) return
-    const effect = `lets ${shown(key)} expire at once, because its expiresAt of ${expiresAtMs} is a time in 1970`
-    this.#warn('QUORATE_EXPIRY_IN_1970', bucket, `${effect}; give milliseconds instead of seconds, or use ttl`)
-  }
-
   inexactCondition(bucket: string): void {
-    const effect = 'ifMatch and ifNoneMatch are not exact, and two concurrent writes can both pass a condition'
-    this.#warn('QUORATE_INEXACT_CONDITION', bucket, `is not atomic, so ${effect}; use a bucket with conflict=atomic`)
+    const effect = 'two concurrent writes can both pass it'
+    const advice = 'give the call an r and a w of at least "quorum"'
+    this.#warn('QUORATE_INEXACT_CONDITION', bucket, `has checked a condition without a majority, so ${effect}; ${advice}`)
   }
 
   /** Warns if a caller's write in an atomic bucket stores a value where the records of transactions are. */

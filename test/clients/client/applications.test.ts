@@ -64,14 +64,14 @@ describe('listings', () => {
 describe('update', () => {
   const next = (n = 0): number => n + 1
 
-  test('keeps the expiry and the metadata only on request', async () => {
+  test('keeps the expiry on request, and adds to the metadata', async () => {
     const bucket = db.bucket<number>('atomic', { ttl: '5h' })
     await bucket.update('k', next, { keepTtl: true, keepMeta: true, ttl: '1h', meta: { a: 'é', b: '1' } })
     const { expiresAt } = await bucket.getEntry('k')
     expect(Math.round((Number(expiresAt) - Date.now()) / 3_600_000)).toBe(1)
     await bucket.update('k', next, { keepTtl: true, keepMeta: true, ttl: '2h', meta: { B: '2' } })
     expect(await bucket.getEntry('k')).toMatchObject({ value: 2, expiresAt, meta: { a: 'é', b: '2' } })
-    await bucket.update('k', next, { ttl: null })
+    await bucket.update('k', next, { ttl: null, keepMeta: false })
     await bucket.update('k', next, { keepTtl: true })
     const entry = await bucket.getEntry('k')
     expect([entry.value, entry.expiresAt, entry.meta]).toEqual([4, null, {}])
@@ -122,31 +122,20 @@ describe('warnings', () => {
     return warn.mock.calls.map(([message, how]) => `${(how as { code: string }).code} ${String(message)}`)
   }
 
-  const updates = async (client: Client): Promise<void> => {
-    await client.createBucket('lww', { conflict: 'lww' })
-    const merge = (values: number[]): number => Math.max(...values)
-    await client.bucket('unmerged').update('k', () => 1)
-    for (const name of ['merged', 'lww']) await client.bucket(name, { merge }).update('k', () => 1)
-    await client.bucket('atomic').update('u', () => 1)
-  }
   const conditions = async (client: Client): Promise<void> => {
-    for (const name of ['atomic', 'failing'])
+    for (const name of ['atomic', 'exact'])
       await expect(client.bucket(name).delete('absent', { ifMatch: 'x' })).rejects.toMatchObject({ status: 412 })
-    for (const name of ['atomic', 'passing'])
+    for (const name of ['atomic', 'exact'])
       await client.bucket(name).set(String(Math.random()), 1, { ifNoneMatch: '*' })
+    const loose = { r: 1, w: 1 }
+    await expect(client.bucket('failing', loose).delete('k', { ifMatch: 'x' })).rejects.toMatchObject({ status: 412 })
+    await client.bucket('passing', loose).set(String(Math.random()), 1, { ifNoneMatch: '*' })
   }
   const settings = async (client: Client): Promise<void> => {
     const cache = { preset: 'cache', ttl: '1m', maxBytes: '1.5 MiB', r: 'one', ordered: false } as const
     await client.createBucket('same', cache, { keepExisting: true })
     await client.createBucket('atomic', { conflict: 'atomic', ttl: '1h', ordered: true }, { keepExisting: true })
   }
-
-  test('an update that can lose a change', async () => {
-    expect(await warningsOf(updates)).toEqual([
-      expect.stringMatching(/^QUORATE_LOSSY_UPDATE bucket 'unmerged' .*no merge function/),
-      expect.stringMatching(/^QUORATE_LOSSY_UPDATE bucket 'lww' has conflict=lww/),
-    ])
-  })
 
   test('a condition that is not exact, whether it fails or passes', async () => {
     expect(await warningsOf(conditions)).toEqual([
@@ -162,6 +151,6 @@ describe('warnings', () => {
   })
 
   test('an option turns them off', async () => {
-    for (const use of [updates, conditions, settings]) expect(await warningsOf(use, { warnings: false })).toEqual([])
+    for (const use of [conditions, settings]) expect(await warningsOf(use, { warnings: false })).toEqual([])
   })
 })

@@ -214,7 +214,7 @@ describe.each(['alone', 'in a batch'])('a call %s', { timeout: 60_000 }, (mode) 
   test('lets a value expire', async () => {
     const bucket = db.bucket(name, { ttl: '1h' })
     await via(() => bucket.set('brief', 1, { ttl: 0.05 }))
-    await via(() => bucket.set('past', 1, { expiresAt: 0 }))
+    await via(() => bucket.set('past', 1, { expiresAt: Date.UTC(2020, 0) }))
     await via(() => bucket.set('default', 1))
     await via(() => bucket.set('lasting', 1, { ttl: null }))
     await expect.poll(() => bucket.getMany(['brief', 'past']), { timeout: 30_000 }).toEqual([undefined, undefined])

@@ -16,7 +16,7 @@ interface Example {
 
 const ROOT = `${import.meta.dirname}/../../..`
 const GUIDE = readFileSync(`${ROOT}/docs/guides/client.md`, 'utf8')
-const [, PROGRAM = '', OUTPUT = ''] = /^## Concurrent writes.*?```ts\n(.*?)```.*?```text\n(.*?)```/ms.exec(GUIDE) ?? []
+const [, PROGRAM = '', OUTPUT = ''] = /^### Merging siblings.*?```ts\n(.*?)```.*?```text\n(.*?)```/ms.exec(GUIDE) ?? []
 
 test('the merge of the guide brings no removed item back, in any order', () => {
   const code = stripTypeScriptTypes(/^type Cart =.*?(?=^const phoneDb)/ms.exec(PROGRAM)?.[0] ?? '')

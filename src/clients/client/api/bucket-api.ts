@@ -119,10 +119,11 @@ export interface Bucket<T> {
   // Also accepts an object. The overload above is needed to infer tuples in `keys.map(…)` if `T` is unknown.
   setMany(entries: Iterable<SetEntry<T>> | Readonly<Record<string, T>>, options?: SetOptions): Promise<WriteResult[]>
   /**
-   * Reads and merges the key, and writes what `change` returns in place of exactly what was read. Returns the new
-   * value. In an atomic bucket this is a compare-and-set, and `change` runs again if another write came first.
-   * Elsewhere a concurrent change is lost, unless a `siblings` bucket has a `merge`. `change` also runs again after a
-   * refusal for too many siblings.
+   * Reads the key, writes what `change` returns in place of exactly what was read, and returns the new value. No
+   * concurrent update is lost, and `change` may run several times, so it must have no side effects.
+   *
+   * A `siblings` bucket with a `merge` keeps a concurrent value for the next read to merge. Otherwise this is a
+   * compare-and-set with an R and W of at least a majority, and siblings that differ throw `merge-required`.
    */
   update(
     key: string,

@@ -58,10 +58,10 @@ export interface ClientOptions {
    */
   readonly contextBytesMax?: number | undefined
   /**
-   * With `false`, the client emits no process warning with one of these codes: `QUORATE_LOSSY_UPDATE`,
-   * `QUORATE_LOSSY_VALUE`, `QUORATE_EXPIRY_IN_1970`, `QUORATE_INEXACT_CONDITION`, `QUORATE_RESERVED_KEY`,
-   * `QUORATE_SETTINGS_KEPT`, `QUORATE_HINTS_PENDING` and `QUORATE_NO_CLUSTER`. It still emits `QUORATE_LOCK_TTL` and
-   * `QUORATE_TWO_CLUSTERS`. By default, a warning about a bucket comes once, and a client gives at most 1000 of them.
+   * With `false`, the client emits no process warning with one of these codes: `QUORATE_INEXACT_CONDITION`,
+   * `QUORATE_RESERVED_KEY`, `QUORATE_SETTINGS_KEPT`, `QUORATE_HINTS_PENDING` and `QUORATE_NO_CLUSTER`. It still emits
+   * `QUORATE_LOCK_TTL` and `QUORATE_TWO_CLUSTERS`. By default, a warning about a bucket comes once, and a client gives
+   * at most 1000 of them.
    */
   readonly warnings?: boolean | undefined
 }
@@ -120,10 +120,13 @@ export interface ValueOptions extends CallOptions {
   readonly ttl?: Duration | null | undefined
   /**
    * The expiry as a date or milliseconds since 1970, instead of `ttl`. Null means no expiry. A past time expires at
-   * once.
+   * once, but one in 1970 is refused, because that is what seconds give.
    */
   readonly expiresAt?: Date | number | null | undefined
-  /** Metadata to store with the value, at most 8 KiB. Names are case-insensitive and are read back in lower case. */
+  /**
+   * Metadata to store with the value, at most 8 KiB. Names are case-insensitive and are read back in lower case. A value
+   * cannot begin or end with white space.
+   */
   readonly meta?: Readonly<Record<string, string>> | undefined
   /** The value's media type. Default: the codec's. */
   readonly contentType?: string | undefined
@@ -142,7 +145,7 @@ export interface UpdateOptions extends ValueOptions {
    * has to send a TTL, and its expiry can move by the request's delay and the difference between the clocks.
    */
   readonly keepTtl?: boolean | undefined
-  /** The key keeps its metadata, and `meta` is added to that. */
+  /** Whether the key keeps its metadata, to which `meta` is added. Default: true, unless the call gives `meta`. */
   readonly keepMeta?: boolean | undefined
 }
 
@@ -354,11 +357,12 @@ export interface Codec<T> {
 /**
  * A built-in codec. All but `bytes` throw a `DecodeError` for a value that is compressed or that they could misread.
  *
- * - `json` (`application/json`) stores what `JSON.stringify` keeps, and refuses `undefined`, `Map`, `Set` and `BigInt`.
+ * - `json` (`application/json`) refuses what JSON would lose, such as `NaN`, bytes, a `Map` or an `Error`. It calls
+ *   `toJSON`, so a `Date` becomes a string, and it leaves out undefined properties.
  * - `text` (`text/plain; charset=utf-8`) stores strings.
  * - `bytes` (`application/octet-stream`) stores a `Uint8Array`, and reads any value as a `Buffer`.
- * - `msgpack` (`application/msgpack`) also keeps bytes, `Date`, `NaN` and `Infinity`. It reads a `Map` back as an
- *   object, a `Set` as an array, and a property `__proto__` as `__proto_`. It refuses invalid Unicode.
+ * - `msgpack` (`application/msgpack`) also keeps bytes, `Date`, `NaN`, `Infinity` and a `bigint` of 64 bits. It
+ *   reads a `Map` back as an object, and a `Set` as an array. It refuses invalid Unicode and a property `__proto__`.
  */
 export type CodecName = 'json' | 'text' | 'bytes' | 'msgpack'
 
@@ -369,7 +373,7 @@ export type Merge<T> = (values: T[]) => T
 export interface BucketOptions<T> extends Omit<CallOptions, 'signal'> {
   /** How values are converted to bytes. Default: `json`. */
   readonly codec?: CodecName | Codec<T> | undefined
-  /** Resolves siblings to one value. Default: the newest value wins. */
+  /** Resolves siblings to one value. Without it, a read returns the newest value, and `update` throws. */
   readonly merge?: Merge<T> | undefined
   /**
    * Writes fail with `wrong-bucket-mode`, and change nothing, unless the bucket has this mode. Default: the mode that

@@ -42,6 +42,8 @@ export function canonicalSettings(given: unknown): Fields {
     entries.map(([spelling, value]) => {
       const plain = spelling.toLowerCase().replaceAll(/[-_ ]/g, '')
       const name = plain === 'ttl' ? 'ttlSeconds' : SETTING_NAMES.find((known) => known.toLowerCase() === plain)
+      // JSON would turn it into null, which means no limit.
+      if (Number.isNaN(value)) throw invalid(`the setting ${shown(spelling)} cannot be NaN`)
       if (name === undefined) return [spelling, value]
       return [name, typeof value === 'string' ? valueOf(name, value.trim().toLowerCase()) : value]
     }),

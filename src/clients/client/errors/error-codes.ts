@@ -94,6 +94,7 @@ export const CLIENT_ERROR_CODES = [
   'lock-held',
   'lock-lost',
   'lock-released',
+  'merge-required',
   'timeout',
   'transaction-ended',
   'unavailable',

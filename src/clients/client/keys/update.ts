@@ -1,20 +1,27 @@
-// The loop of `update`: read, let the caller compute, and write in place of what was read. In an atomic bucket the write
-// is a compare-and-set. The read's receipt says which kind of bucket it is, so cached settings cannot mislead.
+// The loop of `update`: read, let the caller compute, and write in place of what was read, so that no concurrent change
+// is lost.
 //
-// A bucket without keys can become atomic between the read and the write, as `--new-buckets atomic` makes it. So the write
-// of a new key expects the mode under which it was computed.
+// With a `merge`, a `siblings` bucket needs only the read's context: it keeps a concurrent value beside the new one.
+// Every other update is a compare-and-set, and starts again if another write came first. Outside atomic buckets, that
+// is exact only if it reads and writes a majority.
+//
+// Cached settings may be out of date, and a bucket without keys can get another mode between the read and the write. So
+// a write without a condition expects the mode `siblings`.
 
 import { shownKey } from '../arguments.ts'
+import type { Level } from '../api/types.ts'
 import type { Call } from '../routing/call.ts'
 import { afterConflict } from './conflict-backoff.ts'
-import { isConflict } from '../errors/errors.ts'
+import { isConflict, UnavailableError } from '../errors/errors.ts'
 import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
 import type { Compute, UpdateRun } from '../session/key-queues.ts'
-import { isLinearizable, type Mode, type Operation, type Success } from '../operations.ts'
+import { isLinearizable, type Operation, type Success } from '../operations.ts'
 import { backOff } from '../routing/retry.ts'
 import type { Session } from '../session/session.ts'
+import type { KnownSettings } from '../session/settings-cache.ts'
 import { clock } from '../time.ts'
+import { bucketPath } from '../transport/http.ts'
 
 export async function update(
   session: Session,
@@ -25,53 +32,76 @@ export async function update(
   compute: Compute,
   begun?: UpdateRun,
 ): Promise<void> {
+  const { bucket, key } = put
+  const described = (): string => `update of ${shownKey(bucket, key)}`
   for (let retries = 0; ; retries++) {
+    const settings = await settingsOf(session, call, bucket)
     const startedAt = clock.now()
+    const merges = hasMerge && (put.expectConflict ?? session.settings.modeOf(bucket) ?? 'siblings') === 'siblings'
     const run = retries === 0 ? begun : undefined
-    const found = run?.found ?? (await read(session, call, { ...get }))
+    const found = run?.found ?? (await read(session, call, merges ? { ...get } : majorityRead(get, settings)))
     const next = await (run?.next ?? compute(call, found))
     if (next === null) continue
-    let isAtomic = isLinearizable(found)
     try {
-      if (!isAtomic) {
-        const mode = await writeUnlessAtomic(session, call, next, found)
-        if (mode === 'lww' || (mode === 'siblings' && !hasMerge))
-          session.warnings.lossyUpdate(put.bucket, mode === 'lww')
-        if (mode !== 'atomic') return
-        isAtomic = true
-        // The cached settings do not show an atomic bucket yet, so request the idempotency key explicitly.
-        next.needsIdempotencyKey = true
-      }
-      await write(session, call, { ...next, ...conditionOn(found) })
+      if (merges && !isLinearizable(found) && (await writeAsSibling(session, call, next, found))) return
+      await write(session, call, { ...(isLinearizable(found) ? next : majorityWrite(next, settings)), ...conditionOn(found) })
       return
     } catch (error) {
-      const isOutdated = isAtomic
-        ? isConflict(error, 'precondition-failed') && !call.isInDoubt
-        : isConflict(error, 'too-many-siblings')
-      if (!isOutdated && !hasKeptExpiryPassed(error, [next])) throw error
+      if (isConflict(error, 'too-many-siblings')) {
+        await backOff(call, retries)
+        continue
+      }
+      if (!isConflict(error, 'precondition-failed') && !hasKeptExpiryPassed(error, [next])) throw error
+      // An earlier attempt may be on a replica that the retry has not read, and would then count beside a second run.
+      if (call.isInDoubt) {
+        const message = `${described()} failed: the key has changed since an attempt whose result is not known; the write may have been applied`
+        throw new UnavailableError('unavailable', message, { outcome: 'unknown', cause: error })
+      }
     }
-    if (!isAtomic) await backOff(call, retries)
-    else await afterConflict(call, `update of ${shownKey(put.bucket, put.key)}`, retries, clock.now() - startedAt)
+    await afterConflict(call, described(), retries, clock.now() - startedAt)
   }
 }
 
-/** Writes after a read that was not linearizable. Returns the bucket's mode; if that is `atomic`, nothing was written. */
-async function writeUnlessAtomic(session: Session, call: Call, put: Operation, found: Success): Promise<Mode> {
-  const operation = { ...put, context: found.context ?? undefined }
-  const isNew = found.values.length === 0
-  let mode: unknown = put.expectConflict ?? session.settings.modeOf(put.bucket)
-  if (isNew && mode === undefined) {
-    try {
-      await write(session, call, { ...operation, expectConflict: 'siblings' })
-      return 'siblings'
-    } catch (error) {
-      if (!isConflict(error, 'wrong-bucket-mode') || call.isInDoubt) throw error
-      mode = error.problem?.['conflict']
-    }
+/** Waits for the settings, because without them the update could lower a quorum of the bucket. */
+async function settingsOf(session: Session, call: Call, bucket: string): Promise<KnownSettings | undefined> {
+  const { settings } = session
+  const preparing = settings.prepare(bucket, call)
+  if (preparing !== null) await preparing
+  if (settings.known(bucket) === undefined) {
+    const { json, headers } = await session.reply(call, () => ({ method: 'GET', path: bucketPath(bucket) }))
+    void settings.learn(bucket, json, headers)
   }
-  if (isNew && mode === 'atomic') return mode
-  await write(session, call, operation)
-  return mode === 'lww' ? mode : 'siblings'
+  return settings.known(bucket)
+}
+
+/** Writes under the read's context. Returns false, and writes nothing, if the bucket has another mode than `siblings`. */
+async function writeAsSibling(session: Session, call: Call, put: Operation, found: Success): Promise<boolean> {
+  try {
+    await write(session, call, { ...put, context: found.context ?? undefined, expectConflict: 'siblings' })
+    return true
+  } catch (error) {
+    if (isConflict(error, 'wrong-bucket-mode') && put.expectConflict === undefined && !call.isInDoubt) return false
+    throw error
+  }
+}
+
+function majorityRead(get: Operation, settings: KnownSettings | undefined): Operation {
+  if (settings?.isAtomic === true) return { ...get }
+  return { ...get, r: atLeastQuorum(get.r ?? settings?.r, settings), sloppy: get.sloppy ?? false }
+}
+
+/** The idempotency key lets a retry find its first attempt, which would otherwise fail its condition. */
+function majorityWrite(put: Operation, settings: KnownSettings | undefined): Operation {
+  const w = atLeastQuorum(put.w ?? settings?.w, settings)
+  // A node reads a majority for a condition, unless the request names an R.
+  const r = put.r === undefined ? undefined : atLeastQuorum(put.r, settings)
+  return { ...put, r, w, context: 'latest', needsIdempotencyKey: true }
+}
+
+/** A majority is always asked for as `quorum`, which follows a change of N, and bypasses the local cache even if N is 1. */
+function atLeastQuorum(level: unknown, settings: KnownSettings | undefined): Level {
+  const quorum = Math.floor((settings?.n ?? Infinity) / 2) + 1
+  return level === 'all' || (typeof level === 'number' && level > quorum) ? level : 'quorum'
 }
 
 export function conditionOn({ values, etag }: Success): Partial<Operation> {

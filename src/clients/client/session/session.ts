@@ -210,7 +210,7 @@ export class Session {
   }
 
   #noteCondition(bucket: string, receipt: Receipt | null): void {
-    if (receipt !== null && receipt.guarantee !== 'linearizable') this.warnings.inexactCondition(bucket)
+    if (receipt?.guarantee === 'eventual') this.warnings.inexactCondition(bucket)
   }
 
   /** Sends a request that is safe to repeat to any node. `request` gets the time that the attempt has. */
@@ -247,7 +247,7 @@ export class Session {
 /**
  * Whether the operation may go to any primary replica, to share a batch with other calls (`routing/affinity.ts`).
  *
- * Atomic writes, changes of data types and lease requests may not, because they are cheapest on the key's first primary
+ * Atomic and conditional writes, changes of data types and lease requests may not, because they are cheapest on the key's first primary
  * replica. Neither may any other call in a bucket with eviction, the only kind that has leases: a replica keeps the
  * keys that are read through it, so a cache holds most if each key is read through one replica.
  */
@@ -255,6 +255,7 @@ function mayJoin(operation: Operation, settings: KnownSettings | undefined): boo
   const { op, content } = operation
   if (settings === undefined || settings.evicts || (content?.bytes.length ?? 0) > JOINED_BYTES_MAX) return false
   if (settings.isAtomic) return op === 'get'
+  if ((operation.ifMatch ?? operation.ifNoneMatch) !== undefined) return false
   return usesMajorities(operation, settings) && op !== 'increment' && op !== 'update'
 }
 

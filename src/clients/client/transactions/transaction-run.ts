@@ -7,6 +7,7 @@ import { ConflictError } from '../errors/errors.ts'
 import { type Expiry, keptExpiry } from '../keys/kept-expiry.ts'
 import type { Operation, StoredSibling, Success } from '../operations.ts'
 import { digitsOf, INCREMENT_TYPE, predictedSibling } from '../values/stored-forms.ts'
+import { roundingError } from '../values/values.ts'
 import { clock } from '../time.ts'
 import { recordedResult, recordPut } from './transaction-record.ts'
 import type { Reads } from './transaction-request.ts'
@@ -18,6 +19,8 @@ export interface TransactionBucket<T> {
   keysOf(keys: Iterable<string>): string[]
   read(call: Call, key: string): Promise<Success>
   decode(key: string, stored: readonly StoredSibling[]): T | undefined
+  /** The numbers in these values that `decode` rounds. */
+  roundedNumbers(stored: readonly StoredSibling[]): readonly string[]
   put(key: string, value: T, options: TransactionSetOptions): Operation
   increment(key: string, by: number | bigint, options: TransactionIncrementOptions): Operation
   /** Throws if an increment would misread the value that the codec stored. Null if this codec needs no check. */
@@ -85,6 +88,8 @@ class Run<T> {
   readonly #writes = new Map<string, Operation[]>()
   /** The keys whose put takes the expiry of the stored value, if there is one. */
   readonly #keepingExpiry = new Set<string>()
+  /** By key, the numbers that the function has been given with other digits. */
+  readonly #rounded = new Map<string, readonly string[]>()
   #hasEnded = false
   /** Whether the codec has read a field that is unknown until an earlier function's write commits. */
   #needsEarlierCommit = false
@@ -119,9 +124,22 @@ class Run<T> {
     const reads = new Map(settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])))
     if (this.#needsEarlierCommit) throw new Error('the function must run after the commit of its group')
     if (!hasReturned) return { reads, writes: [] }
+    beforeWrite(() => this.#checkRounding())
     await this.#copyExpiries()
     await this.#checkIncrements()
     return { reads, writes: [...this.#writes.values()].flat() }
+  }
+
+  /** Throws if the function sets a key that it has read with a rounded number, or copies that number to another key. */
+  #checkRounding(): void {
+    for (const [source, numbers] of this.#rounded) {
+      for (const { key, content } of [...this.#writes.values()].flat()) {
+        if (content === undefined) continue
+        const text = Buffer.from(content.bytes).toString()
+        const lost = numbers.find((number) => key === source || text.includes(String(Number(number))))
+        if (lost !== undefined) throw roundingError(this.#bucket.name, source, lost)
+      }
+    }
   }
 
   async #copyExpiries(): Promise<void> {
@@ -195,7 +213,10 @@ class Run<T> {
       stored = applied(stored, write)
     }
     const isUncommitted = !isReplaced && this.#start.writes.some((write) => write.key === key)
-    return this.#bucket.decode(key, isUncommitted ? stored.map((sibling) => this.#watched(sibling)) : stored)
+    const value = this.#bucket.decode(key, isUncommitted ? stored.map((sibling) => this.#watched(sibling)) : stored)
+    const rounded = this.#bucket.roundedNumbers(stored)
+    if (rounded.length > 0) this.#rounded.set(key, rounded)
+    return value
   }
 
   /** Wraps an uncommitted sibling to detect reads of the fields that only a node can assign. */

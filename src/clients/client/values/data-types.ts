@@ -1,7 +1,8 @@
 // Checks and encodes the arguments of increments and of changes to sets and maps, and decodes their values.
 
 import { invalid, shown } from '../arguments.ts'
-import { encodeJson, type OnLoss } from './codecs.ts'
+import { encodeJson } from './codecs.ts'
+import { isPropertyName } from './losses.ts'
 import { messageOf } from '../errors/errors.ts'
 import { type Content, isRecord, type StoredSibling } from '../operations.ts'
 
@@ -27,16 +28,13 @@ export function namesOf(what: string, names: unknown): readonly string[] {
 }
 
 export function fieldsOf(fields: unknown): object {
-  const object = fields instanceof Map ? (Object.fromEntries(fields) as unknown) : fields
+  const isMap = fields instanceof Map && [...fields.keys()].every(isPropertyName)
+  const object = isMap ? (Object.fromEntries(fields) as unknown) : fields
   if (!isRecord(object) || Symbol.iterator in object)
     throw invalid(`the fields must be an object (got ${shown(fields)})`)
   const absent = Object.keys(object).find((name) => object[name] === undefined)
-  if (absent !== undefined)
-    throw invalid(`the field ${shown(absent)} is undefined; use removeFields to remove a field`, 'bad-value')
-  // JSON.stringify would leave such a field out.
-  const foreign = Object.keys(object).find((name) => ['function', 'symbol'].includes(typeof object[name]))
-  if (foreign === undefined) return object
-  throw invalid(`the field ${shown(foreign)} is a ${typeof object[foreign]}, which JSON cannot hold`, 'bad-value')
+  if (absent === undefined) return object
+  throw invalid(`the field ${shown(absent)} is undefined; use removeFields to remove a field`, 'bad-value')
 }
 
 /** A change of a set or map. It travels as JSON also in a MessagePack batch, so that it means the same either way. */
@@ -46,9 +44,9 @@ export interface ElementChange {
   readonly json: string
 }
 
-export function changeOf(verb: ElementChange['verb'], operand: object, onLoss: OnLoss): ElementChange {
+export function changeOf(verb: ElementChange['verb'], operand: object): ElementChange {
   try {
-    return { verb, json: encodeJson(operand, onLoss) }
+    return { verb, json: encodeJson(operand) }
   } catch (error) {
     throw invalid(`the update cannot be stored: ${messageOf(error)}`, 'bad-value', error)
   }

@@ -3,32 +3,30 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { checkHeaderName, checkHeaderText, invalid, shown, shownKey, ttlMsOf } from '../arguments.ts'
-import { type BuiltInCodec, codecOf, type OnLoss } from './codecs.ts'
+import { codecOf } from './codecs.ts'
 import { dataTypeValueOf } from './data-types.ts'
 import { ConflictError, DecodeError, messageOf } from '../errors/errors.ts'
+import { opaqueKindOf, roundedNumbersIn } from './losses.ts'
 import { ownedBytes } from '../../../owned.ts'
 import { type Content, isRecord, NO_META, type Operation, type StoredSibling } from '../operations.ts'
 import { digitsOf, INCREMENT_TYPE, isTextType } from './stored-forms.ts'
-import type { BucketOptions, Duration, Entry, Merge, Sibling, ValueOptions } from '../api/types.ts'
-import type { Warnings } from '../warnings.ts'
+import type { BucketOptions, Codec, Duration, Entry, Merge, Sibling, ValueOptions } from '../api/types.ts'
 
 export type Resolved<T> = Pick<Entry<T>, 'key' | 'value' | 'siblings' | 'expiresAt' | 'meta'>
 
 export class Values<T> {
   readonly #bucket: string
-  readonly #codec: BuiltInCodec<T>
-  readonly #warnings: Warnings
+  readonly #codec: Codec<T>
   readonly #merge: Merge<T> | undefined
   readonly #isOwnCodec: boolean
   /** Whether the codec may store a value as bytes that a node would mistake for the digits of another number. */
   readonly mayStoreAmbiguousDigits: boolean
 
-  constructor(bucket: string, { codec, merge }: BucketOptions<T>, warnings: Warnings) {
+  constructor(bucket: string, { codec, merge }: BucketOptions<T>) {
     if (merge !== undefined && typeof merge !== 'function')
       throw invalid(`merge must be a function from an array of values to one value (got ${shown(merge)})`)
     this.#bucket = bucket
     this.#codec = codecOf(codec)
-    this.#warnings = warnings
     this.#merge = merge
     this.#isOwnCodec = typeof codec === 'object'
     this.mayStoreAmbiguousDigits = codec !== 'bytes' && !isTextType(this.#codec.contentType ?? '')
@@ -41,14 +39,19 @@ export class Values<T> {
     return { bytes: this.#bytesOf(key, value), contentType, contentEncoding, meta: meta && metaOf(meta) }
   }
 
-  onLoss(key: string): OnLoss {
-    return (loss) => this.#warnings.lossyValue(this.#bucket, key, loss)
+  /** The numbers in the stored values that the json codec has read with other digits. */
+  roundedNumbers(stored: readonly StoredSibling[]): string[] {
+    if (this.#codec !== codecOf('json')) return []
+    // A value that is one integer is read exactly.
+    return stored.flatMap(({ value }) => (digitsOf(value) === null ? roundedNumbersIn(Buffer.from(value).toString()) : []))
   }
 
   #bytesOf(key: string, value: T): Uint8Array {
     try {
       if (value === undefined) throw new TypeError('it is undefined; use delete to remove a key')
-      const encoded = this.#isOwnCodec ? this.#codec.encode(value) : this.#codec.encode(value, this.onLoss(key))
+      const encoded = this.#codec.encode(value)
+      if (typeof encoded === 'string' && !encoded.isWellFormed())
+        throw new TypeError('encode has returned a string of invalid Unicode')
       // Bytes are copied, because the caller or the codec may reuse them before the request is sent.
       if (typeof encoded === 'string') return Buffer.from(encoded)
       if (ArrayBuffer.isView(encoded))
@@ -180,14 +183,26 @@ function areEqual(a: StoredSibling, b: StoredSibling): boolean {
   )
 }
 
+/** The error for a write that is computed from a number which its read has rounded. */
+export function roundingError(bucket: string, key: string, number: string): Error {
+  const loss = `it holds the number ${shown(number)}, which JavaScript reads as ${Number(number)}`
+  const advice = 'store that number as a string, or use a codec that keeps its digits'
+  return invalid(`the value of ${shownKey(bucket, key)} cannot be written back: ${loss}; ${advice}`, 'bad-value')
+}
+
 function metaOf(meta: unknown): Record<string, string> {
-  if (!isRecord(meta)) throw invalid(`meta must be an object of strings (got ${shown(meta)})`)
-  const pairs = Object.entries(meta).flatMap(([name, value]) => {
+  if (!isRecord(meta) || opaqueKindOf(meta) !== null)
+    throw invalid(`meta must be an object of strings (got ${shown(meta)})`)
+  const pairs = new Map<string, string>()
+  for (const [name, value] of Object.entries(meta)) {
     checkHeaderName('a metadata name', name)
     checkHeaderText(`the metadata value ${shown(name)}`, value)
-    // HTTP drops white space around a header value, and a batch must store the same.
-    return typeof value === 'string' ? [[name.toLowerCase(), value.replace(/^[ \t]+|[ \t]+$/g, '')] as const] : []
-  })
+    if (typeof value !== 'string') continue
+    if (/^[ \t]|[ \t]$/.test(value))
+      throw invalid(`the metadata value ${shown(name)} has white space around it, which HTTP drops; trim it`)
+    if (pairs.has(name.toLowerCase())) throw invalid(`meta has the name ${shown(name)} twice, because case is ignored`)
+    pairs.set(name.toLowerCase(), value)
+  }
   return Object.fromEntries(pairs)
 }
 
@@ -202,6 +217,8 @@ export function expiryOf(
   if (ttl !== undefined) throw invalid('give either ttl or expiresAt, not both')
   if (expiresAt === null) return { ttlMs: null }
   const expiresAtMs = typeof expiresAt === 'string' ? Number.NaN : Math.ceil(Number(expiresAt))
+  if (new Date(expiresAtMs).getUTCFullYear() === 1970)
+    throw invalid(`an expiresAt of ${expiresAtMs} is a time in 1970; give milliseconds instead of seconds, or use ttl`)
   if (Number.isSafeInteger(expiresAtMs)) return { expiresAtMs }
   throw invalid(`expiresAt must be a Date, milliseconds since 1970, or null (got ${shown(expiresAt)})`)
 }
