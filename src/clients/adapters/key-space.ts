@@ -174,7 +174,9 @@ export class KeySpace {
   /** The bulk calls that have not started their write of this key, oldest first. */
   #yetToWrite(key: string): BulkCall[] {
     return [...this.#bulkCalls.keys()].filter((call) =>
-      call.type === 'clear' ? key.startsWith(call.prefix) && !call.deleted.has(storedKey(key)) : call.unstarted.has(key),
+      call.type === 'clear'
+        ? key.startsWith(call.prefix) && !call.deleted.has(storedKey(key))
+        : call.unstarted.has(key),
     )
   }
 

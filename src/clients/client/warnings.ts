@@ -17,7 +17,11 @@ export class Warnings {
   inexactCondition(bucket: string): void {
     const effect = 'two concurrent writes can both pass it'
     const advice = 'give the call an r and a w of at least "quorum"'
-    this.#warn('QUORATE_INEXACT_CONDITION', bucket, `has checked a condition without a majority, so ${effect}; ${advice}`)
+    this.#warn(
+      'QUORATE_INEXACT_CONDITION',
+      bucket,
+      `has checked a condition without a majority, so ${effect}; ${advice}`,
+    )
   }
 
   /** Warns if a caller's write in an atomic bucket stores a value where the records of transactions are. */

@@ -149,7 +149,8 @@ describe('a plain write', () => {
   )
 
   test('has a fence that does not grow with the reads beside it', async () => {
-    const unbatched = (_: boolean, { path }: Received): Answer => (path === '/v1/batch' ? { status: 404, body: {} } : STORED)
+    const unbatched = (_: boolean, { path }: Received): Answer =>
+      path === '/v1/batch' ? { status: 404, body: {} } : STORED
     const { bucket } = await members(unbatched, FEATURES, SETTINGS)
     using delayMs = vi.spyOn(Backlog.prototype, 'delayMs')
     const stop = new AbortController()

@@ -91,7 +91,12 @@ test('a number counts as rounded only if its value changes', () => {
 
 test('every call that writes refuses a lossy value or option', async () => {
   const { admin: db } = await serve()
-  const [atomic, cache, maps, sets] = [await db.atomic('a'), await db.cache('c'), await db.maps('m'), await db.sets('s')]
+  const [atomic, cache, maps, sets] = [
+    await db.atomic('a'),
+    await db.cache('c'),
+    await db.maps('m'),
+    await db.sets('s'),
+  ]
   const session = new QuorateStore({ client: db })
   await expectAll(BAD_VALUE, [
     atomic.setMany({ k: Infinity }),

@@ -44,7 +44,10 @@ export async function update(
     if (next === null) continue
     try {
       if (merges && !isLinearizable(found) && (await writeAsSibling(session, call, next, found))) return
-      await write(session, call, { ...(isLinearizable(found) ? next : majorityWrite(next, settings)), ...conditionOn(found) })
+      await write(session, call, {
+        ...(isLinearizable(found) ? next : majorityWrite(next, settings)),
+        ...conditionOn(found),
+      })
       return
     } catch (error) {
       if (isConflict(error, 'too-many-siblings')) {

@@ -73,7 +73,9 @@ export function isPropertyName(key: unknown): boolean {
 export function opaqueKindOf(value: object): string | null {
   const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
   if (tag === 'Object' || tag === 'Array') return null
-  const isBuiltIn = [ArrayBuffer.isView, isBoxedPrimitive, isMap, isNativeError, isPromise, isSet].some((is) => is(value))
+  const isBuiltIn = [ArrayBuffer.isView, isBoxedPrimitive, isMap, isNativeError, isPromise, isSet].some((is) =>
+    is(value),
+  )
   // An application's own class may have a tag too.
   return isBuiltIn || Object.keys(value).length === 0 ? `the ${value.constructor?.name ?? tag}` : null
 }

@@ -43,7 +43,9 @@ export class Values<T> {
   roundedNumbers(stored: readonly StoredSibling[]): string[] {
     if (this.#codec !== codecOf('json')) return []
     // A value that is one integer is read exactly.
-    return stored.flatMap(({ value }) => (digitsOf(value) === null ? roundedNumbersIn(Buffer.from(value).toString()) : []))
+    return stored.flatMap(({ value }) =>
+      digitsOf(value) === null ? roundedNumbersIn(Buffer.from(value).toString()) : [],
+    )
   }
 
   #bytesOf(key: string, value: T): Uint8Array {
