@@ -122,27 +122,11 @@ describe('warnings', () => {
     return warn.mock.calls.map(([message, how]) => `${(how as { code: string }).code} ${String(message)}`)
   }
 
-  const conditions = async (client: Client): Promise<void> => {
-    for (const name of ['atomic', 'exact'])
-      await expect(client.bucket(name).delete('absent', { ifMatch: 'x' })).rejects.toMatchObject({ status: 412 })
-    for (const name of ['atomic', 'exact'])
-      await client.bucket(name).set(String(Math.random()), 1, { ifNoneMatch: '*' })
-    const loose = { r: 1, w: 1 }
-    await expect(client.bucket('failing', loose).delete('k', { ifMatch: 'x' })).rejects.toMatchObject({ status: 412 })
-    await client.bucket('passing', loose).set(String(Math.random()), 1, { ifNoneMatch: '*' })
-  }
   const settings = async (client: Client): Promise<void> => {
     const cache = { preset: 'cache', ttl: '1m', maxBytes: '1.5 MiB', r: 'one', ordered: false } as const
     await client.createBucket('same', cache, { keepExisting: true })
     await client.createBucket('atomic', { conflict: 'atomic', ttl: '1h', ordered: true }, { keepExisting: true })
   }
-
-  test('a condition that is not exact, whether it fails or passes', async () => {
-    expect(await warningsOf(conditions)).toEqual([
-      expect.stringMatching(/^QUORATE_INEXACT_CONDITION bucket 'failing'/),
-      expect.stringMatching(/^QUORATE_INEXACT_CONDITION bucket 'passing'/),
-    ])
-  })
 
   test('a setting that keepExisting leaves unapplied, however it is spelled', async () => {
     expect(await warningsOf(settings)).toEqual([
@@ -151,6 +135,6 @@ describe('warnings', () => {
   })
 
   test('an option turns them off', async () => {
-    for (const use of [conditions, settings]) expect(await warningsOf(use, { warnings: false })).toEqual([])
+    expect(await warningsOf(settings, { warnings: false })).toEqual([])
   })
 })

@@ -115,18 +115,24 @@ describe('contexts', () => {
     expect(sent(node)).toEqual(['PUT none', 'GET c1'])
   })
 
-  test('an update repeats its write, not its function, after an unknown outcome', async () => {
+  function mergingAt({ url }: StubNode): Bucket<number> {
+    const db = createClient(url)
+    onTestFinished(() => db.close())
+    return db.bucket('b', { merge: (counts: number[]) => Math.max(...counts) })
+  }
+
+  test('an update with a merge repeats its write, not its function, after an unknown outcome', async () => {
     const node = await stubNode(success(200, 'c1', 1), 'reset', success(204, 'c2'))
     const change = vi.fn((count: unknown) => Number(count) + 1)
-    expect(await bucketAt(node).update('k', change)).toBe(2)
+    expect(await mergingAt(node).update('k', change)).toBe(2)
     expect(change).toHaveBeenCalledOnce()
     expect(sent(node)).toEqual(['GET none', 'PUT c1', 'PUT c1'])
   })
 
-  test('an update reads again when the key has too many siblings', async () => {
+  test('an update with a merge reads again when the key has too many siblings', async () => {
     const full = problem(409, 'too-many-siblings')
     const node = await stubNode(success(200, 'c1', 1), full, success(200, 'c2', 5), success(204, 'c3'))
-    expect(await bucketAt(node).update('k', (count) => Number(count) + 1)).toBe(6)
+    expect(await mergingAt(node).update('k', (count) => Number(count) + 1)).toBe(6)
     expect(sent(node)).toEqual(['GET none', 'PUT c1', 'GET c1', 'PUT c2'])
   })
 })
@@ -323,6 +329,7 @@ test('a call goes on if a breaker closes just after it has found no usable addre
 
 describe('with failFast', () => {
   const FAIL_FAST = { failFast: true, timeout: '1h' }
+  const BAD_GATEWAY = { status: 502, body: 'Bad Gateway' }
   const missed = (...answers: string[]) =>
     problem(503, 'quorum-not-met', {
       required: 2,
@@ -331,13 +338,14 @@ describe('with failFast', () => {
     })
 
   test.for([
-    ['a lost majority', missed('stored', 'unreachable', 'failed'), 'not-applied'],
-    ['a node that is not ready', problem(503, 'not-ready'), 'not-applied'],
-    ['a broken connection', 'reset', 'unknown'],
-  ] as const)('each node gets one attempt after %s', async ([, answer, outcome]) => {
+    ['one attempt after a lost majority', missed('stored', 'unreachable', 'failed'), 'not-applied', 1],
+    ['three attempts if it is not ready', problem(503, 'not-ready'), 'not-applied', 3],
+    ['three attempts if its connections break', 'reset', 'unknown', 3],
+    ["three attempts after a proxy's 502", BAD_GATEWAY, 'unknown', 3],
+  ] as const)('each address gets %s', async ([, answer, outcome, attempts]) => {
     const nodes = await Promise.all([stubNode(answer), stubNode(answer)])
     await expect(bucketAt(nodes, FAIL_FAST).set('k', 1)).rejects.toMatchObject({ name: 'UnavailableError', outcome })
-    expect(nodes.map(({ received }) => received.length)).toEqual([1, 1])
+    expect(nodes.map(({ received }) => received.length)).toEqual([attempts, attempts])
   })
 
   test.for([
@@ -345,15 +353,13 @@ describe('with failFast', () => {
     ['a passed deadline', problem(503, 'deadline-passed', { nowMs: 1, outcome: 'not-applied' })],
     ['contention beside a dead replica', missed('stored', 'refused:higher-ballot', 'unreachable')],
     ['a locked key', missed()],
+    // The address may be a load balancer, behind which one node has failed.
+    ['a broken connection', 'reset'],
+    ["a proxy's 502", BAD_GATEWAY],
+    ['a node that is not ready', problem(503, 'not-ready')],
   ] as const)('a write is repeated after %s', async ([, answer]) => {
     const node = await stubNode(answer, answer, success(204, 'c'))
     await bucketAt(node, FAIL_FAST).set('k', 1)
     expect(node.received).toHaveLength(3)
-  })
-
-  test('one broken connection fails no other call', async () => {
-    const bucket = bucketAt(await stubNode('reset', success(200, 'c', 1)), FAIL_FAST)
-    await expect(bucket.get('k')).rejects.toThrow(UnavailableError)
-    expect(await bucket.get('k')).toBe(1)
   })
 })

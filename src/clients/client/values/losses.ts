@@ -32,6 +32,7 @@ function jsonLossOf(holder: Fields, name: string, part: unknown): string | null 
   if (typeof part === 'number') return String(part)
   if (part === null) return isDate(holder[name]) ? 'an invalid Date' : null
   if (part === undefined) return Array.isArray(holder) ? 'undefined' : null
+  if (typeof part === 'bigint') return 'a BigInt'
   if (typeof part !== 'object') return `a ${typeof part}`
   // The `toJSON` of a Buffer returns a plain object.
   const given = holder[name]
