@@ -2,7 +2,7 @@
 // check caught a bug. A checker that excuses everything finds nothing, so its verdicts are counted too.
 
 /** What a violation can name: the guarantees, `listing`, and `crash` for an assertion or an exception inside a node. */
-export const GUARANTEES: readonly string[] = [...Array.from({ length: 26 }, (_, i) => `G${i + 1}`), 'listing', 'crash']
+export const GUARANTEES: readonly string[] = [...Array.from({ length: 27 }, (_, i) => `G${i + 1}`), 'listing', 'crash']
 
 export interface Violation {
   /** One of `GUARANTEES`. */
