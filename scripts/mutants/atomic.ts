@@ -37,7 +37,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
       edit(
         'extensions/atomic/paxos-round.ts',
         'this.primaries = ring.quorumsOf(partition)',
-        'this.primaries = { ...ring.quorumsOf(partition), readers: ring.quorumsOf(partition).readers.filter(deps.canAsk) }',
+        'this.primaries = { ...ring.quorumsOf(partition), readers: ring.quorumsOf(partition).readers.filter((member) => deps.replicas.reachable(member)) }',
       ),
     ],
   },

@@ -117,16 +117,13 @@ export class OpenWindow {
     return entry === undefined ? null : resultIn(entry, token, revision)
   }
 
-  /**
-   * Remembers a result. `mayForget` is false while some member would not refuse a delayed duplicate. A numbered write
-   * then stores no floor, and is remembered like any other write.
-   */
-  add(token: CommandToken, result: Remembered, mayForget: boolean): void {
+  /** Remembers a result, and the floor of a numbered write. */
+  add(token: CommandToken, result: Remembered): void {
     const entry = resultEntry(token, this.#tick, result)
     this.#added.push(entry)
     this.#addedResults.set(token.id, entry)
     const { write } = token
-    if (write === undefined || !mayForget) return
+    if (write === undefined) return
     const floor = Math.max(write.floor, this.#floorOf(write.client))
     this.#floors.set(write.client, floor)
     this.#added.push(numberingEntry({ ...write, floor }, this.#tick))

@@ -78,14 +78,15 @@ export class Sweeper {
   }
 
   offer(name: KeyName): void {
-    const { clusterView, canAsk } = this.#deps
+    const { clusterView, replicas } = this.#deps
     const isHeld = this.note(name)
     const { ring, self } = clusterView()
     const primaries = ring.primaries(name.partition)
-    if (primaries.find(canAsk) !== self) return
+    const inReach = primaries.filter((member) => replicas.reachable(member))
+    if (inReach[0] !== self) return
     if (isHeld) return this.#resolutions.add(name)
     // Registers that only wait for a replica must not crowd out those that still hold a value.
-    const mayRemove = primaries.every(canAsk) && !this.#deps.isLost(name.partition)
+    const mayRemove = inReach.length === primaries.length && !this.#deps.isLost(name.partition)
     if (mayRemove || this.#needsRewrite(name)) this.#removals.add(name)
   }
 
@@ -104,14 +105,14 @@ export class Sweeper {
 
   /** Removes a register, by steps 2 and 3 at the top of this file. */
   async #remove(name: KeyName, deadlineAt: number): Promise<void> {
-    const { acceptor, ballots, clock, clusterView, canAsk } = this.#deps
+    const { acceptor, ballots, clock, clusterView } = this.#deps
     const own = acceptor.held(name)
     const register = own.register && decodeRegister(own.register)
     if (register === null || register.value !== null || register.results !== null || locksIn(register).length > 0)
       return
     const round = new PaxosRound(this.#deps, clusterView(), name, deadlineAt, null)
     const isMembershipChanging = round.primaries.others !== null
-    if (isMembershipChanging || acceptor.whyNot(round.address) !== null || !round.acceptors.every(canAsk)) return
+    if (isMembershipChanging || acceptor.whyNot(round.address) !== null || !round.areAllInReach) return
     const ballot = ballots.next(Math.max(own.ballot, register.revision), clock.now())
     const promised = await round.prepare('sweep', ballot, own)
     if (promised === null) return

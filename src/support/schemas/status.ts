@@ -99,7 +99,7 @@ export const ClusterJson = Type.Object({
       code: text('The kind of finding, such as `no-quorum`. Codes are stable, and later releases add more.'),
       severity: oneOf(['critical', 'warning', 'info']),
       message: text('What is wrong. Its wording may change.'),
-      advice: text('What to do. Empty for `older-member-warning`, whose message includes it.'),
+      advice: text('What to do.'),
       members: texts('The members that it is about, if any.'),
     },
     'The cluster’s health as this node judges it, worst first. A finding names only buckets that the token may see.',

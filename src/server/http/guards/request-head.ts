@@ -59,10 +59,7 @@ export function refusalOfHead({ headers, httpVersionMinor, method, url }: Incomi
   return null
 }
 
-/**
- * Refuses a request whose `Expect-Cluster` names another cluster. The header has no `Quorate-` prefix, so that older
- * nodes ignore it instead of refusing the request.
- */
+/** Refuses a request whose `Expect-Cluster` names another cluster. */
 export function refusalOfCluster(
   node: { readonly clusterId: string | null },
   { headers }: IncomingMessage,
