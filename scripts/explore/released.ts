@@ -23,8 +23,6 @@ export async function comparisonWith(commit: string): Promise<TableCheck> {
     } catch (error) {
       throw new BrokenRule(6, `the release cannot read the table: ${String(error)}`)
     }
-    // The members refuse the release until a reopened transition has ended.
-    if (table.transitions.isReopened) return
     if (ringFactsOf(theirs) !== ringFactsOf(table)) throw new BrokenRule(6, 'the release derives another ring')
   }
 }

@@ -51,14 +51,8 @@ const READ: Command = { steps: [GET], token: null, ageMs: 0 }
 const PUT: Command = { ...READ, steps: [{ ...GET, op: 'put', content: contentOf('old'), ttlMs: 100 }] }
 
 /** Every register passes through its encoding. */
-function next(base: Register | null, commands: readonly Command[], nowMs = 0, keepsDecisions = false) {
-  const proposal = propose(base, commands, {
-    run: 1,
-    ballot: 100,
-    nowMs,
-    monotonicMs: 0,
-    mayKeepDecisions: () => keepsDecisions,
-  })
+function next(base: Register | null, commands: readonly Command[], nowMs = 0) {
+  const proposal = propose(base, commands, { run: 1, ballot: 100, nowMs, monotonicMs: 0 })
   const statuses = proposal.results.map((result) => (typeof result === 'string' ? result : result[0]?.status))
   return { ...proposal, statuses, register: decodeRegister(encodeRegister(proposal.register)) }
 }
@@ -93,10 +87,10 @@ test('the first of a decision and a resolution settles the attempt', () => {
   const decide = on('a', 'decide', lockOf(1, { a: writeOf('own'), b: writeOf('other') }))
   const resolve = on('a', 'resolve', lockOf(1))
   expect(next(register, [resolve, decide])).toMatchObject({ statuses: ['done', 'unmet'], register: { value: null } })
-  const { statuses, results } = next(register, [decide, resolve, decide, READ, on('a', 'lock', lockOf(2))])
-  expect(statuses).toEqual(['done', 'decided', 'decided', 'done', 'locked'])
+  const { statuses, results } = next(register, [decide, resolve, decide, READ])
+  expect(statuses).toEqual(['done', 'decided', 'decided', 'done'])
   const record = encodeLock(lockOf(1, { b: writeOf('other') }))
-  expect(results).toMatchObject([{}, [{ content: { bytes: record } }], {}, [{ content: contentOf('own') }], 'locked'])
+  expect(results).toMatchObject([{}, [{ content: { bytes: record } }], {}, [{ content: contentOf('own') }]])
 })
 
 const commitOf = (attempt: number, text: string = 'other'): Command[] => [
@@ -105,7 +99,7 @@ const commitOf = (attempt: number, text: string = 'other'): Command[] => [
 ]
 
 test('a decision makes way for the next lock, and is reported until its own release', () => {
-  const { register, statuses } = next(null, [...commitOf(1), on('a', 'lock', lockOf(2))], 0, true)
+  const { register, statuses } = next(null, [...commitOf(1), on('a', 'lock', lockOf(2))])
   expect(statuses).toEqual(['done', 'done', 'done'])
   const aborted = next(register, [on('a', 'resolve', lockOf(2)), on('a', 'resolve', lockOf(1)), commitOf(1)[1]!, READ])
   expect(aborted.statuses).toEqual(['done', 'decided', 'decided', 'absent'])
@@ -118,7 +112,7 @@ test('a decision makes way for the next lock, and is reported until its own rele
 test('a register keeps a limited number and size of decisions, and then the next lock waits', () => {
   const many = Array.from({ length: DECISIONS_MAX + 1 }, (_, at) => commitOf(at)).flat()
   const large = commitOf(1, 'x'.repeat(DECISION_BYTES_MAX))
-  const lockAfter = (commands: Command[]) => next(null, [...commands, on('a', 'lock', lockOf(999))], 0, true).statuses
+  const lockAfter = (commands: Command[]) => next(null, [...commands, on('a', 'lock', lockOf(999))]).statuses
   expect(lockAfter(many)).toEqual([...many.map(() => 'done'), 'locked'])
   expect(lockAfter(large)).toEqual(['done', 'done', 'locked'])
 })

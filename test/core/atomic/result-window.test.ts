@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { type Command, propose, type Proposing } from '../../../src/core/atomic/proposal.ts'
+import { type Command, propose } from '../../../src/core/atomic/proposal.ts'
 import { decodeRegister, encodeRegister, type Register } from '../../../src/core/atomic/register.ts'
 import { ENTRY_BYTES } from '../../../src/core/atomic/result-entries.ts'
 import { RESULT_WINDOW_MS, RESULTS_MAX } from '../../../src/core/atomic/result-window.ts'
@@ -25,9 +25,9 @@ class Key {
   register: Register | null = null
   monotonicMs = 0
 
-  run(commands: readonly Command[], by: Partial<Proposing> = {}) {
+  run(commands: readonly Command[]) {
     const { monotonicMs } = this
-    const proposing = { run: 1, ballot: 2 ** 50, nowMs: 0, monotonicMs, mayForgetResults: () => true, ...by }
+    const proposing = { run: 1, ballot: 2 ** 50, nowMs: 0, monotonicMs }
     const { register, results } = propose(this.register, commands, proposing)
     this.register = decodeRegister(encodeRegister(register))
     return results.map((result) => (typeof result === 'string' ? result : Number(result[0]?.sum)))
@@ -37,7 +37,7 @@ class Key {
     return (this.register?.results?.entries.length ?? 0) / ENTRY_BYTES
   }
 
-  /** What a node of feature level 4 does to a window when it writes. */
+  /** Cuts the window as releases before 0.6.0 did when they stored it. */
   truncate(): void {
     const results = this.register!.results!
     this.register = {
@@ -66,13 +66,6 @@ test('the results at and above the floor stay, also if an earlier write arrives 
     4,
     2,
   ])
-})
-
-test('nothing is forgotten while a member would not refuse a late copy', () => {
-  const key = new Key()
-  for (const number of [1, 2, 3]) key.run([numbered('a', number)], { mayForgetResults: () => false })
-  key.run([numbered('a', 4)])
-  expect(key.run([numbered('a', 1), numbered('a', 3)])).toEqual([1, 3])
 })
 
 test('a busy client pushes out no result of another', () => {
@@ -104,7 +97,7 @@ test('a window that has pushed out a result keeps saying so until its oldest ent
   expect(key.entries).toBe(2)
 })
 
-test('a result that an older node has pushed out is not applied again', () => {
+test('a result that a stored window has lost is not applied again', () => {
   const key = new Key()
   key.run([users('first'), ...times(RESULTS_MAX / 2 + 10, (i) => numbered(`c${i}`, 1)), users('last')])
   key.truncate()
@@ -117,13 +110,12 @@ test('no write applies twice, and one that its client still waits for is never r
     client: fc.nat(2),
     what: fc.constantFrom('begin', 'end', 'deliver', 'deliver'),
     pick: fc.nat(),
-    mayForget: fc.boolean(),
   })
   fc.assert(
     fc.property(fc.array(action, { maxLength: 80, size: 'max' }), (actions) => {
       const key = new Key()
       const writes: { client: number; number: number; command: Command; isOpen: boolean; sum?: number }[] = []
-      for (const { client, what, pick, mayForget } of actions) {
+      for (const { client, what, pick } of actions) {
         const write = writes[pick % writes.length]
         if (what === 'begin' || write === undefined) {
           const number = writes.length + 1
@@ -132,7 +124,7 @@ test('no write applies twice, and one that its client still waits for is never r
         } else if (what === 'end') {
           write.isOpen = false
         } else {
-          const [result] = key.run([write.command], { mayForgetResults: () => mayForget })
+          const [result] = key.run([write.command])
           if (result === 'too-old') expect(write.isOpen).toBe(false)
           else expect(result).toBe((write.sum ??= result as number))
         }

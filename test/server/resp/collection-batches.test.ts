@@ -39,7 +39,7 @@ async function commit(
     const end = ({ results }: CommandReply): number => replies.push(decodeReply(results[0]?.content?.bytes))
     return { command: { steps }, exposures: 0, isOver: false, end } as unknown as Job
   })
-  const programs = new RedisPrograms(VALUE_BYTES_MAX, vi.fn(), Math.random, () => [], vi.fn())
+  const programs = new RedisPrograms(VALUE_BYTES_MAX, vi.fn(), Math.random, vi.fn())
   await new SerialBatch({ nowMs: () => 0 } as SerialBatchDeps, programs, store, jobs).run()
   return { replies, written }
 }

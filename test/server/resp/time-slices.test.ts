@@ -118,7 +118,7 @@ it('runs a command on one key while transactions wait', async () => {
     work('transaction')
     return { operations: [], reply: () => 0 }
   })
-  const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, () => [], vi.fn())
+  const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, vi.fn())
   const words = [Buffer.from('EXISTS'), Buffer.from('key')] as const
   const sequence = await programs.sequenceOf([{ key: null, words, mayWrite: true, mayAddKeys: true }], Infinity)
   const transactions = [1, 2, 3].map(() => sequence({ read: () => new Map() }, 0))
@@ -128,14 +128,14 @@ it('runs a command on one key while transactions wait', async () => {
 
 it('runs a command on a small value while commands on many large ones wait', async () => {
   const { log, work } = workLog()
-  const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, () => [], vi.fn())
+  const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, vi.fn())
   const large = [1, 2, 3].map(() => programs.schedule(() => work('large'), {}, LARGE_VALUE_BYTES_MIN))
   await Promise.all([...large, programs.schedule(() => work('small'), {}, 100)])
   expect(log).toEqual(['large', 'small', 'large', 'large'])
 })
 
 it('runs a command on a collection while scripts wait', async () => {
-  const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, () => [], vi.fn())
+  const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, vi.fn())
   const ended: string[] = []
   const run = async (...texts: string[]): Promise<void> => {
     const words = texts.map((text) => Buffer.from(text)) as unknown as Words

@@ -32,7 +32,7 @@ let cases = 0
 
 beforeAll(async () => {
   const nextMicrosOf = (at: number) => () => nodes[at]!.nextMicros()
-  const programs = clocks.map((_, at) => new RedisPrograms(1 << 20, vi.fn(), Math.random, () => [], nextMicrosOf(at)))
+  const programs = clocks.map((_, at) => new RedisPrograms(1 << 20, vi.fn(), Math.random, nextMicrosOf(at)))
   nodes = await startCluster(
     (at) => ({ clock: clocks[at], programs: programs[at], timings: TIMINGS }),
     (stop) => stops.push(stop),

@@ -54,7 +54,7 @@ async function runSequence(valueBytesMax: number, commands: readonly string[]): 
     const words = command.split(' ').map((word) => Buffer.from(word)) as unknown as Words
     return { key: null, words, mayWrite: true, mayAddKeys: true }
   })
-  const runner = new RedisPrograms(valueBytesMax, vi.fn(), Math.random, () => [], vi.fn())
+  const runner = new RedisPrograms(valueBytesMax, vi.fn(), Math.random, vi.fn())
   const sequence = await runner.sequenceOf(programs, 1)
   return sequence({ read: () => new Map(['a', 'b'].map((key) => [key, { revision: 0, value: null }])) }, 0)
 }

@@ -3,18 +3,17 @@
 import { expect, test } from 'vitest'
 import { search } from '../../../scripts/explore/search.ts'
 import { walkAtRandom } from '../../../scripts/explore/walks.ts'
-import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 
 test.for([
-  [3, FEATURE_LEVEL, 'quorum', 3],
-  [3, FEATURE_LEVEL, 'one', 3],
-  [5, 4, 'one', 3],
+  [3, 'quorum', 3],
+  [3, 'one', 3],
+  [5, 'one', 3],
 ] as const)(
-  'no sequence breaks a rule with %i members at feature level %i and w=%s in %i steps',
+  'no sequence breaks a rule with %i members and w=%s in %i steps',
   { timeout: 180_000 },
-  async ([members, level, w, stepsMax]) => {
+  async ([members, w, stepsMax]) => {
     const options = { first: [], stepsMax, commandsMax: 2, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
-    const { states, counterexample } = await search({ members, level, w, disks: 1 }, options)
+    const { states, counterexample } = await search({ members, w, disks: 1 }, options)
     expect(counterexample).toBeNull()
     expect(states).toBeGreaterThan(500)
   },
@@ -25,7 +24,7 @@ test.for([
   [5, 'quorum'],
 ] as const)('no random walk breaks a rule with %i members and w=%s', { timeout: 180_000 }, async ([members, w]) => {
   const options = { first: [], stepsMax: 24, commandsMax: Infinity, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
-  const setup = { members, level: FEATURE_LEVEL, w, disks: 1 }
+  const setup = { members, w, disks: 1 }
   const { states, counterexample } = await walkAtRandom(setup, { ...options, walks: 15, seed: 1 })
   expect(counterexample).toBeNull()
   expect(states).toBeGreaterThan(300)
@@ -40,12 +39,12 @@ test('a member counts as asked to go if only one that is being removed has store
     'c returns',
   ]
   const options = { first, stepsMax: 1, commandsMax: 3, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
-  const { counterexample } = await search({ members: 3, level: FEATURE_LEVEL, w: 'quorum', disks: 0 }, options)
+  const { counterexample } = await search({ members: 3, w: 'quorum', disks: 0 }, options)
   expect(counterexample).toBeNull()
 })
 
 test('the shares of a search and of its walks together reach the tables of the whole', async () => {
-  const setup = { members: 3, level: FEATURE_LEVEL, w: 'quorum', disks: 0 } as const
+  const setup = { members: 3, w: 'quorum', disks: 0 } as const
   const tablesOf = async (isInShare: (index: number) => boolean): Promise<Set<string>> => {
     const tables = new Set<string>()
     const checkTable = ({ revision }: { revision: string }): void => void tables.add(revision)
