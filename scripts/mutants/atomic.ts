@@ -66,8 +66,8 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/atomic/paxos.ts',
-        'isMajority(readers, counts) && (others === null || isMajority(others, counts))',
-        'isMajority(readers, counts) || (others !== null && isMajority(others, counts))',
+        'hasMajorityOf(readers, counts) && (others === null || hasMajorityOf(others, counts))',
+        'hasMajorityOf(readers, counts) || (others !== null && hasMajorityOf(others, counts))',
       ),
     ],
   },

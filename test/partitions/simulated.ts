@@ -66,7 +66,8 @@ async function underCheckers(schedule: Schedule): Promise<Result> {
     const send = ({ do: kind, client, key, through }: Request): Promise<void> => {
       const [bucket] = plan.buckets
       const sender = clients[CLIENTS.indexOf(client)]
-      invariant(bucket !== undefined && sender !== undefined && kind !== 'increment', 'a client can send the request')
+      invariant(bucket !== undefined && sender !== undefined, 'the client and its bucket exist')
+      invariant(kind !== 'increment' && kind !== 'race', 'a simulated client can send the request')
       return sender.perform(kind, bucket, key, cluster.host(through))
     }
     const player = new Player(new SimulatedMachines(cluster), schedule.nodes)
