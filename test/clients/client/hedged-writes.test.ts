@@ -154,7 +154,7 @@ describe('a plain write', () => {
     const { bucket } = await members(unbatched, FEATURES, SETTINGS)
     using delayMs = vi.spyOn(Backlog.prototype, 'delayMs')
     const stop = new AbortController()
-    const reads = bucket.getMany([...'abcdefghij'], { signal: stop.signal }).catch(() => [])
+    const reads = bucket.getMany('abcdefghij'.split(''), { signal: stop.signal }).catch(() => [])
     await bucket.set('k', 1)
     stop.abort()
     await reads

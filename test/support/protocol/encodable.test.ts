@@ -7,7 +7,7 @@ import { GET } from '../../../src/core/atomic/steps.ts'
 import { Split, whole } from '../../../src/core/bytes.ts'
 import { QuorateError } from '../../../src/errors.ts'
 import { decodeFrame, encodeFrame, packFrame } from '../../../src/support/protocol/codec.ts'
-import type { ListRequest } from '../../../src/support/protocol/listing-messages.ts'
+import type { ScanRequest } from '../../../src/support/protocol/listing-messages.ts'
 import type { Frame } from '../../../src/support/protocol/messages.ts'
 import { frame } from '../../../scripts/fuzz/arbitrary-frames.ts'
 
@@ -169,15 +169,15 @@ test('an increment beyond 64 bits is not encoded', () => {
   for (const by of [2n ** 63n, -(2n ** 63n) - 1n]) expect(encoded(adding(by))).toBeNull()
 })
 
-const place = { bucket: 'b', partition: 3, after: null, limit: 10, membersDigest: '', settingsVersion: 0 }
-const list = { type: 'list', prefix: '', ...place } as const
-const asked = (request: Partial<ListRequest>): Frame => ({
+const place = { bucket: 'b', partitions: [3], after: null, limit: 10, membersDigest: '', settingsVersion: 0 }
+const scan = { type: 'scan', prefix: '', ...place } as const
+const asked = (request: Partial<ScanRequest>): Frame => ({
   type: 'request',
   id: 1,
   budgetMs: 5,
   time: 7,
   trace: null,
-  request: { ...list, ...request },
+  request: { ...scan, ...request },
 })
 
 test('text limits count bytes, not characters', () => {

@@ -48,7 +48,7 @@ export function checkMessagePack(value: unknown): void {
   if (value.constructor === Object) return checkEntries(Object.entries(value))
   if (value.constructor === Map) return checkEntries(value as Map<unknown, unknown>)
   if (isDate(value) || isArrayBuffer(value) || isUint8Array(value) || isUint8ClampedArray(value)) return
-  const converted = 'toJSON' in value && typeof value.toJSON === 'function' ? (value.toJSON() as unknown) : value
+  const converted = hasToJson(value) ? value.toJSON() : value
   if (converted !== value) return checkMessagePack(converted)
   if (value instanceof Set) return value.forEach((element) => checkMessagePack(element))
   const kind = opaqueKindOf(value)
@@ -103,4 +103,8 @@ export function roundedNumbersIn(json: string): string[] {
 function significantDigitsOf(number: string): string {
   const digits = number.replace(/[-.]|e.*/gi, '')
   return /[1-9](?:\d*[1-9])?/.exec(digits)?.[0] ?? ''
+}
+
+function hasToJson(value: object): value is { toJSON(): unknown } {
+  return 'toJSON' in value && typeof value.toJSON === 'function'
 }
