@@ -69,12 +69,12 @@ jobs:
           - suites-engine
           - suites-package
           - suites-partitions
+          - suites-releases
           - suites-rest
           - suites-scenarios
           - suites-server
           - suites-simulator
           - suites-system
-          - suites-releases
           - torture-ageing
           - torture-atomic
           - torture-checkpoints

@@ -41,7 +41,7 @@ const GROUPS: readonly Group[] = [
   { name: 'scenarios', minutes: [3, 21], pattern: 'system/scenarios/**/*', inputs: VITEST },
   { name: 'simulator', minutes: [16, 19], pattern: 'simulator/**/*', inputs: ALL_CODE },
   { name: 'partitions', minutes: [12, 12], pattern: 'partitions/*', inputs: ALL_CODE },
-  { name: 'releases', minutes: [20, 20], pattern: 'system/release/*', inputs: 'checkout' },
+  { name: 'releases', minutes: [20, 20], pattern: 'system/release/*', inputs: ALL_CODE },
   { name: 'package', minutes: [7, 7], pattern: 'system/integration/{package,production}', inputs: 'checkout' },
   { name: 'system', minutes: [24, 36], pattern: 'system/**/*', inputs: ALL_CODE },
   { name: 'server', minutes: [3, 10], pattern: '{server,support}/**/*', inputs: ALL_CODE },

@@ -1,5 +1,6 @@
 // This tree meets nodes of a release that is too old to run beside it. Each test runs that release from git.
 
+import assert from 'node:assert/strict'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import { kvPath } from '../../../scripts/harness/http-client.ts'
@@ -40,7 +41,7 @@ class Nodes {
       await cluster.call(node, 'PUT', added, { body: added, headers })
       this.#paths.push(added)
       for (const path of this.#paths)
-        expect(String((await cluster.call(node, 'GET', path, { headers })).body)).toBe(path)
+        assert.equal(String((await cluster.call(node, 'GET', path, { headers })).body), path)
     }
   }
 

@@ -55,7 +55,7 @@ test('each test file runs once, except for the short forms of the scenarios', ()
 })
 
 test.for([
-  ['upgrade', 'has more cases before a release', true],
+  ['older-peers', 'has more cases before a release', true],
   ['every-disk-fault', 'has them through a helper', true],
   ['dot-set', 'follows the seed', true],
   ['member-procedures', 'CI leaves out', true],
