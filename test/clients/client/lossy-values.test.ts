@@ -62,7 +62,7 @@ const LOST = {
 test.for(['json', 'msgpack'] as const)('%s refuses what it would lose, at any depth', (name) => {
   for (const [at, part] of [...LOST_BY_BOTH, ...LOST[name]].entries())
     for (const value of [part, [part], { a: { b: part } }])
-      expect(() => codecOf(name).encode(value), `case ${at}`).toThrow()
+      expect(() => codecOf(name).encode(value), `case ${at}`).toThrow(/cannot represent|Unknown type|too large/)
 })
 
 test('a refusal names the part and its place', () => {
