@@ -40,7 +40,8 @@ export class ConditionalWrites {
     write: (inTurn: TurnWrite | undefined) => Promise<T>,
   ): Promise<T> {
     const { clock, hedgeMs, featureLevels } = this.#deps
-    if (!plan.writeTargets.every((member) => featureLevels.supports(member, 'turns'))) return write(undefined)
+    // A member whose level is unknown, such as one with a new disk, must not end the guarantee. It gives no turn.
+    if (plan.writeTargets.some((member) => featureLevels.lacks(member, 'turns'))) return write(undefined)
     if (!hasMajorityQuorums(plan)) return withoutStrict(await write(undefined))
 
     // A write that is sent just before its deadline would have an unknown outcome.

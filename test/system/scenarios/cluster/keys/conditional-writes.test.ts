@@ -204,3 +204,16 @@ test('beside a replica of the release before, a conditional write takes no turn'
   expect(await s.put(s.r1, 'coffee', { precondition: ABSENT })).toMatchObject({ type: 'precondition-failed' })
   expect(asked.flatMap(({ mock }) => mock.calls)).toEqual([])
 })
+
+test('one of two creators passes beside a replica whose level one coordinator does not know', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await s.kill(s.r0, s.r1)
+  s.r1.disk.wipe()
+  await s.restart(s.r1)
+  await s.until(() => s.r2.node?.components?.membership.table?.storageOf(s.r1.name) === s.r1.node?.components?.identity)
+  await s.kill(s.r1)
+  vi.spyOn(s.r2.node!.components!.featureLevels, 'ofStorage').mockReturnValue(null)
+  await s.restart(s.r0)
+  expect(s.r0.node!.components!.featureLevels.supports(s.r1.name, 'turns')).toBe(false)
+  for (let round = 0; round < 4; round++) await race(s, [s.r0, s.r2])
+})
