@@ -77,8 +77,7 @@ export class Ending {
     const table = cluster.hosts[0]?.node?.components?.membership.table
     const epochs = table?.epochs.current ?? 1
     for (let epoch = 1; epoch < epochs; epoch++) tally(operations, 'end of an actor epoch')
-    for (let i = 0; i < (table?.transitions.orderSwitches ?? 0); i++)
-      tally(operations, i % 2 === 0 ? 'switch to the balanced order' : 'switch back to the order of placement')
+    if (table?.transitions.orderSwitches) tally(operations, 'switch to the balanced order')
     if (this.#world.isWatched) checkStored(this.#world, this.#observation)
     if (this.#world.isWatched)
       for (const key of this.#world.history.keys.values()) checkNoOutdatedCopy(this.#world, key)

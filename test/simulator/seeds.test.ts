@@ -76,7 +76,6 @@ test('a careless operator loses no strict write', LIMIT, async () => {
     'create no-cover',
     'lost-disk streaming',
     'switch to the balanced order',
-    'switch back to the order of placement',
   ])
     expect(kinds).toContain(kind)
   for (const judged of ['G4 old copies', 'G5 automatic removals', 'G24 writes'])

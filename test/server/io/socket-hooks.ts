@@ -29,6 +29,7 @@ export function socketHooks(name: string, links: PeerLinks, table: ReadonlyMap<s
     observeTime: () => {},
     synced: () => 0,
     isUnwritable: () => false,
+    isCatchingUp: () => false,
     hasCallers: () => false,
     onSynced: () => {},
     digests: () => ({ members: '', settings: '' }),

@@ -99,7 +99,7 @@ test.each([true, false])('the client counts and edits, with batch=%s', LONG, asy
   await each((key) => carts.removeFields(key, ['tea']))
   expect([await tags.get(keys[0]!), await carts.get(keys[1]!)]).toEqual([['b'], { milk: { litres: 2 } }])
   await expect(tags.add('k', 'ab' as never)).rejects.toMatchObject({ outcome: 'not-applied' })
-  await expect(carts.setFields('k', { total: () => 1 })).rejects.toThrow('is a function')
+  await expect(carts.setFields('k', { total: () => 1 })).rejects.toThrow('cannot represent a function')
   await expect(tags.increment('k', 0.5)).rejects.toThrow('safe integer')
 })
 

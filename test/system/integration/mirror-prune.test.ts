@@ -11,10 +11,25 @@ import { servedNode } from '../../tools/transfer/served-node.ts'
 import { keyUrl, send } from './stored-values.ts'
 
 vi.setConfig({ testTimeout: 100_000 })
+
+/** How fast monotonic time runs. The nodes outlive each test, so that time must not go back when one ends. */
+let pace = 1
+const realNow = performance.now.bind(performance)
+let [readAt, time] = [0, 0]
+performance.now = () => {
+  const now = realNow()
+  time += pace * (now - readAt)
+  readAt = now
+  return time
+}
+
 const [main, standby] = await Promise.all([servedNode(afterAll), servedNode(afterAll)])
 const [from, to] = [createClient(main.url, { warnings: false }), createClient(standby.url, { warnings: false })]
 afterAll(() => Promise.all([from.close(), to.close()]))
-afterEach(() => void vi.restoreAllMocks())
+afterEach(() => {
+  vi.restoreAllMocks()
+  pace = 1
+})
 
 const RIGHT = { status: 0, keys: ['kept'] }
 const NEEDS_PRUNE = { status: 1, keys: ['gone', 'kept'], stderr: saying('--once --prune') }
@@ -102,9 +117,8 @@ test.for([
   expect(await once()).toMatchObject({ status: 1, keys: ['gone', 'kept'] })
   expireCursor(cause)
   vi.spyOn(MirrorTarget.prototype, 'isWhole').mockResolvedValue(true)
-  const now = performance.now.bind(performance)
   // This shortens the time for which the keys of the unfinished page stay in doubt.
-  vi.spyOn(performance, 'now').mockImplementation(() => 10 * now())
+  pace = 10
   expect(await once('--retry-for', '1h')).toMatchObject(result)
 })
 
