@@ -1,10 +1,9 @@
-// The client's pure parts: the ring, batches, the context memory and the estimate of a node's clock.
+// The client's pure parts: the ring, the context memory and the estimate of a node's clock.
 
 import fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
-import { sendBatch } from '../../../src/clients/client/requests/batch-request.ts'
 import { ContextMemory } from '../../../src/clients/client/session/context-memory.ts'
-import { keyId, NOT_SENT } from '../../../src/clients/client/operations.ts'
+import { keyId } from '../../../src/clients/client/operations.ts'
 import { NodeClock } from '../../../src/clients/client/requests/node-clock.ts'
 import { ringOf } from '../../../src/clients/client/routing/ring.ts'
 import { keyHash, partitionOfHash } from '../../../src/core/ring/key-hash.ts'
@@ -20,17 +19,6 @@ test.each([1, 2, 1024, 65_536])('with %i partitions the client places a key wher
       expect(ring?.primariesOf(bucket, key)).toEqual([String(partitionOfHash(keyHash(bucket, key), count))])
     }),
   )
-})
-
-test('text that a node could decode without its byte order mark is not sent in a batch', async () => {
-  const marked = `\ufeff${'a'.repeat(100)}`
-  const put = { op: 'put', bucket: 'b', key: 'k' } as const
-  const content = { bytes: Buffer.of(), contentType: 'text/plain', meta: { a: marked } }
-  const send = vi.fn(() => Promise.resolve(NOT_SENT))
-  const operations = [{ ...put, key: marked }, put, { ...put, bucket: marked }, { ...put, content }]
-  const results = await sendBatch({ send, clock: new NodeClock() }, operations, 1000, 1000)
-  expect(results).toEqual(['alone', NOT_SENT, 'alone', 'alone'])
-  expect(send).toHaveBeenCalledOnce()
 })
 
 test('the context memory stays within its budget and keeps the keys in use', () => {

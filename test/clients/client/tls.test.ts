@@ -7,8 +7,10 @@ import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { type ClientOptions, createClient } from '../../../src/clients/client/index.ts'
+import { fingerprintOf } from '../../../src/clients/client/routing/probes.ts'
 import { issue, type KeyPair, newAuthority } from '../../../scripts/harness/certificates.ts'
 
+const IDENTITY = { id: 'cluster', clusterFingerprint: fingerprintOf('cluster') }
 const patiently = { timeout: 20_000 }
 let authority: KeyPair
 beforeAll(async () => {
@@ -22,7 +24,7 @@ async function halfMoved(pair: KeyPair) {
   const start = async (name: 'plain' | 'moved'): Promise<string> => {
     const respond: RequestListener = (_request, response) => {
       if (name === 'plain') asked.plain++
-      response.end(JSON.stringify({ id: 'cluster', members }))
+      response.end(JSON.stringify({ ...IDENTITY, members }))
     }
     const server = name === 'moved' ? createSecureServer(pair, respond) : createServer(respond)
     if (name === 'plain')
@@ -80,7 +82,7 @@ test('a certificate for an IPv6 address is accepted from that seed, from its mem
 
   const members = [{ name: 'moved', clientAddress: new URL(moved).host, clientUrl: moved }]
   const server = createSecureServer(pair, (_request, response) =>
-    response.end(JSON.stringify({ id: 'cluster', members })),
+    response.end(JSON.stringify({ ...IDENTITY, members })),
   )
   await once(server.listen(0, '::1'), 'listening').catch(() => context.skip('this machine has no IPv6 loopback'))
   onTestFinished(() => server.close().closeAllConnections())

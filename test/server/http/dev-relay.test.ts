@@ -48,7 +48,7 @@ test('a request goes to the member’s client port, and its response comes back 
   expect(received[0]?.headers).toMatchObject({
     authorization: 'Bearer t',
     'quorate-w': 'all',
-    'quorate-sloppy': '?0',
+    'quorate-sloppy': 'false',
   })
 })
 

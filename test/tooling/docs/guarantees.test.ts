@@ -18,7 +18,9 @@ const affects = (cell: string, guarantee: string): boolean =>
 test('each guarantee names exactly the exceptions that affect it', () => {
   const [guarantees, exceptions] = [rowsOf('G'), rowsOf('E')]
   expect(Math.min(guarantees.length, exceptions.length)).toBeGreaterThan(10)
-  expect(exceptions.map(({ id }) => id)).toEqual(exceptions.map((_, at) => `E${at + 1}`))
+  // An exception keeps its number when another one ends.
+  const numbers = exceptions.map(({ id }) => Number(id.slice(1)))
+  expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b))
   const exceptionsTo = (guarantee: string): string[] =>
     exceptions.filter(({ last }) => affects(last, guarantee)).map(({ id }) => id)
   expect(guarantees).toEqual(guarantees.map(({ id }) => ({ id, last: exceptionsTo(id).join(', ') || 'None' })))

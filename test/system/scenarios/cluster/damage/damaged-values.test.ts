@@ -3,13 +3,15 @@
 import { expect, test, vi } from 'vitest'
 import { isExpiryMarker } from '../../../../../src/core/causality/expiry-marker.ts'
 import { refOf } from '../../../../../src/core/causality/value-ref.ts'
+import { ExpiryRecorder } from '../../../../../src/dynamo/coordinator/write/expiry-recorder.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { versionsIn } from '../../../../../src/simulator/evidence/stored-values.ts'
 import { valuesName } from '../../../../../src/dynamo/storage/format/file-header.ts'
 import { Scenario } from '../scenario.ts'
 
 test('a damaged value becomes an expiry marker like its other copies, and does not count as unreadable', async () => {
-  // The feed keeps the markers from being purged.
+  // The feed keeps the markers from being purged, as long as no tombstone records the expiry.
+  vi.spyOn(ExpiryRecorder.prototype, 'record').mockImplementation((_plan, read) => read)
   const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww', values: 'disk', changesSeconds: 3600 } })
   const { r0, r1, r2 } = scenario
   const versionAt = (host: Host) => [...versionsIn(host.node!.components!.storage)][0]!.version
