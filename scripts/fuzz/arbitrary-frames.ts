@@ -312,6 +312,7 @@ const request: Arbitrary<Request> = fc.oneof(
   }),
   fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
   fc.record({ type: fc.constant('rates' as const) }),
+  fc.record({ type: fc.constant('callers' as const) }),
   fc.record({ type: fc.constant('size' as const), bucket }),
   fc.record({ type: fc.constant('hint-targets' as const), bucket }),
   fc.record({
@@ -586,6 +587,19 @@ const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('hint-targets' as const), targets: fc.subarray(['node-0', 'node-1']) }),
   fc.record({ type: fc.constant('partition-clocks' as const), clocks: fc.array(orNull(binary), { maxLength: 3 }) }),
   fc.record({ type: fc.constant('size' as const), keys: amount, bytes: amount, partitions: fc.nat() }),
+  fc.record({
+    type: fc.constant('callers' as const),
+    callers: fc.array(
+      fc.record({
+        tokenName: orNull(fc.constant('app')),
+        address: orNull(fc.ipV6()),
+        bucket,
+        operations: amount,
+        bytes: amount,
+        cost: amount,
+      }),
+    ),
+  }),
   fc.record({
     type: fc.constant('rates' as const),
     keys: fc.array(fc.record({ bucket, key, readsPerSecond: fc.nat().map((n) => n / 4), writesPerSecond: fc.nat() })),

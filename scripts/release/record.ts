@@ -31,6 +31,7 @@ const TRANSIENT = [
   /traffic\..*\.(nudge|level)/,
   /\.(warnings|unsynced)\[\]/,
   /^quorate hot-keys .*\.keys\[\]/,
+  /callers.*\.callers\[\]/,
 ]
 
 interface Recorder {

@@ -61,6 +61,7 @@ export const path: fc.Arbitrary<string> = fc.oneof(
       '/v1/dev/repair',
       ...['/healthz', '/readyz', '/metrics', '/openapi.json', '/docs', '/console', '/v1/batch', '/v1/transfers'],
       '/v1/transactions/b',
+      '/v1/callers',
       ...['/v1/hot-keys', '/v1/cluster/plan', '/v1/cluster/leave', '/v1/cluster/members/node-0/remove', '/', '//', '*'],
     ),
   },

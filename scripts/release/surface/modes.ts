@@ -78,7 +78,8 @@ export async function probeModes(probe: NodeProbe): Promise<void> {
   for (const [index, op] of ops.entries())
     await send(`batch ${index}: ${op.op}`, 'POST /v1/batch', json, JSON.stringify({ ops: [op] }))
 
-  for (const path of ['/v1/buckets?all=true', '/v1/whoami', '/v1/hot-keys', '/v1/dev/links']) await probe.get(path)
+  for (const path of ['/v1/buckets?all=true', '/v1/whoami', '/v1/hot-keys', '/v1/callers', '/v1/dev/links'])
+    await probe.get(path)
   await send('delete a bucket with a stale If-Match', 'DELETE /v1/buckets/sessions', { 'if-match': '"stale"' })
   await send('delete a bucket', 'DELETE /v1/buckets/sessions')
 }
@@ -94,6 +95,7 @@ export async function probeModeCommands(probe: NodeProbe, folder: string): Promi
     'update map cli --set a=1 --json',
     'lock atomic cli --ttl 60s --timeout 60s -- $NODE --version',
     'hot-keys --json',
+    'callers --json',
     'bucket --all --json',
     'export --bucket lww $EXPORT --json',
     'import $EXPORT --bucket imported --json',

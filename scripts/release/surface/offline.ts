@@ -38,6 +38,7 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   clockBoundMs: '750',
   antiEntropyIntervalMs: '2min',
   drainMs: '5s',
+  slowMs: '2s',
   logLevel: 'debug',
   dev: true,
   allowedHosts: 'a.invalid,b.invalid',

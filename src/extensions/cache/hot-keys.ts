@@ -82,6 +82,7 @@ export class HotKeys {
    * `isAlone` says that it is the only operation of its batch.
    */
   share(given: GetOptions, key: string, isAlone: boolean, now?: number): Promise<GetOutcome> | null {
+    if (given.times === 0) return null
     const requests = this.#sketch.count(given.bucket, key, 'read', given.times, now)
     if (requests < SHARED_REQUESTS_MIN) return null
     const isHot = requests >= HOT_REQUESTS_MIN

@@ -10,6 +10,7 @@ import { traceOf } from '../../support/telemetry/trace-context.ts'
 import type { RouteLatency } from '../../support/telemetry/latency.ts'
 import type { TrafficKind } from '../../support/telemetry/traffic.ts'
 import { PREFLIGHT_ROUTE } from './requests/allowed-origins.ts'
+import { auditResponse, decorateForAudit } from './audit.ts'
 import { documentPermission, refusalOfAccess } from './guards/authorization.ts'
 import { checkParameters, IGNORED_PARAMETERS, refusalOfHeaders } from './guards/other-words.ts'
 import { endUnread, keepsAlive } from './connections/connections.ts'
@@ -63,6 +64,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.setErrorHandler(errors.answerError)
   app.decorateRequest('routedAtMs', 0)
   app.decorateRequest('principal')
+  decorateForAudit(app)
   app.addHook('onRoute', documentPermission)
   const document = openApiDocument(app, node.version)
   const record = measureResponses(app, parts)
@@ -89,7 +91,7 @@ function errorResponders({ node, logger, access, allow, countOverloaded }: AppPa
       error instanceof Refusal ? error : (problemOfFastifyError(error) ?? problemOfError(error) ?? INTERNAL)
     if (problem.code === 'internal')
       logger?.error(
-        { err: error, reqId: idOf(request), trace: traceOf(request.headers['traceparent']) },
+        { err: error, trace: traceOf(request.headers['traceparent']) },
         'request failed with an internal error (a bug)',
       )
     return problem
@@ -127,7 +129,7 @@ function errorResponders({ node, logger, access, allow, countOverloaded }: AppPa
 function createFastify(parts: AppParts, { answerError }: ErrorResponders): FastifyInstance {
   const { node, limits, origins, countUnmatched } = parts
   return validatingFastify({
-    // A child logger per request costs more than a read. The few log lines add the request id and trace themselves.
+    // A child logger per request costs more than a read. The few log lines add the trace themselves.
     logger: false,
     genReqId: () => '',
     requestTimeout: limits.requestTimeoutMs,
@@ -177,9 +179,9 @@ function configureServer(app: FastifyInstance, { limits, admission, countUnmatch
   app.server.on('connection', () => admission.shortenTurn())
 }
 
-/** Enters each later route in the metrics and in the table for `Allow`, and counts its responses. */
+/** Enters each later route in the metrics and in the table for `Allow`, and counts and audits its responses. */
 function measureResponses(app: FastifyInstance, parts: AppParts): RouteHooks['record'] {
-  const { logger, allow, metrics, traffic, countWatchResponse, countUnmatched } = parts
+  const { access, allow, metrics, traffic, countWatchResponse, countUnmatched } = parts
   /** By route, then by method. */
   const latencies = new Map<string, Map<string, Pick<RouteLatency, 'observe'>>>()
   app.addHook('onRoute', ({ url, method }) => {
@@ -203,22 +205,16 @@ function measureResponses(app: FastifyInstance, parts: AppParts): RouteHooks['re
     }
     latencies.set(url, byMethod)
   })
-  const logsRequests = logger !== null && (logger.level === 'debug' || logger.level === 'trace')
-  const record = (request: FastifyRequest, route: string, status: number): void => {
-    const { method, routedAtMs } = request
-    const ms = routedAtMs === 0 ? 0 : performance.now() - routedAtMs
-    latencies.get(route)?.get(method)?.observe(status, ms)
-    if (logsRequests)
-      logger.debug(
-        { reqId: idOf(request), trace: traceOf(request.headers['traceparent']), method, route, status, ms },
-        'request',
-      )
+  const record = (request: FastifyRequest, route: string | undefined, status: number): void => {
+    const ms = request.routedAtMs === 0 ? 0 : performance.now() - request.routedAtMs
+    if (route === undefined) countUnmatched(status)
+    else latencies.get(route)?.get(request.method)?.observe(status, ms)
+    auditResponse(access.audit, request, status, ms)
   }
-  app.addHook('onSend', function countResponse(request, reply, _payload, done) {
-    const route = request.routeOptions.url
+  app.addHook('onSend', function countResponse(request, reply, payload, done) {
+    if (typeof payload === 'string' || Buffer.isBuffer(payload)) request.responseBytes = Buffer.byteLength(payload)
     // A request that the listening server refused is not counted in its route's metrics.
-    if (route === undefined || refusalOnArrival(request.raw) !== null) countUnmatched(reply.statusCode)
-    else record(request, route, reply.statusCode)
+    record(request, refusalOnArrival(request.raw) === null ? request.routeOptions.url : undefined, reply.statusCode)
     done()
   })
   return record
@@ -285,13 +281,6 @@ function admitRequests(
     if (request.is404) answerUnmatched(request, reply)
     else done()
   })
-}
-
-let requestIds = 0
-
-/** An id is unique within the process. Only requests that are logged get one. */
-function idOf(request: FastifyRequest): string {
-  return (request.id ||= `req-${(++requestIds).toString(36)}`)
 }
 
 const INTERNAL: Problem = { code: 'internal', detail: 'see this node’s log' }

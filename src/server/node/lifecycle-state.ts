@@ -4,6 +4,7 @@
 import type { ClockWatch } from '../../dynamo/cluster/clocks/clock-watch.ts'
 import type { Pauses } from '../../dynamo/coordinator/write/pauses.ts'
 import type { HybridClock } from '../../core/causality/hybrid-clock.ts'
+import type { CallerMeter } from '../../support/telemetry/callers.ts'
 import type { QuorateError } from '../../errors.ts'
 import type { SteadyTime } from '../../dynamo/repair/steady-time.ts'
 import type { LatencyRecorder } from '../../support/telemetry/latency.ts'
@@ -20,6 +21,7 @@ export interface LifecycleState {
   readonly clockWatch: ClockWatch
   /** The time from a write's acknowledgement until its last primary replica has it, hints included. */
   readonly replicationLatency: LatencyRecorder
+  readonly callers: CallerMeter
   readonly hybrid: HybridClock
   readonly steadyTime: SteadyTime
   readonly pauses: Pauses

@@ -96,7 +96,7 @@ export class CommitGroup {
     const outcome = await this.#deps.service.call('transact', {
       ...request,
       // The group goes on if one of its connections closes.
-      caller: undefined,
+      caller: { presence: 'connected', operations: 0, address: target.caller.address },
       // The group waits for locks for half of the time, and leaves the rest to members that must then commit alone.
       commitMs: COMMIT_MS + Math.ceil((request.timeoutMs - COMMIT_MS) / 2),
       keys: [anchor, ...members.flatMap(({ keys }) => keys)],

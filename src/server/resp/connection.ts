@@ -10,6 +10,7 @@ import { slicedWriter } from '../../support/sliced-writes.ts'
 import { type Admission, OVERLOADED } from '../service/admission.ts'
 import type { QueuedReader } from '../service/read-queue.ts'
 import type { Caller } from '../service/requests.ts'
+import { auditCommand, type EndedCommand } from './audit.ts'
 import type { ClientState, Shared } from './commands/command.ts'
 import { CostlyWork } from './costly-work.ts'
 import { type Job, jobOf } from './execution.ts'
@@ -27,7 +28,7 @@ import { evictionOf, overBudget } from './oversized.ts'
 import { ForeignProtocol, type Parsed, Parser, ProtocolError } from './parser.ts'
 import { type Plain, plainOf, planOf } from './plain-commands.ts'
 import { encodeReply, type Protocol, type Reply, ReplyError } from './reply.ts'
-import { type Outgoing, sizeOf, writeReplies } from './reply-writer.ts'
+import { sizeOf, writeReplies } from './reply-writer.ts'
 import { type Action, nameOf, Session } from './session.ts'
 import { slices } from './time-slices.ts'
 
@@ -42,7 +43,7 @@ export interface ConnectionHooks {
 }
 
 /** A command, and the place of its reply in the output. */
-interface Slot extends Outgoing {
+interface Slot extends EndedCommand {
   /** Empty if the input is not a command. */
   readonly command: string
   readonly operations: number
@@ -52,6 +53,7 @@ interface Slot extends Outgoing {
   bytes: number
   readonly reservedBytes: number
   wordCount: number
+  requestBytes: number
 }
 
 /** Closing a socket with unread input resets it and may lose replies, so the client gets this long to close. */
@@ -74,6 +76,7 @@ let runningCommands = 0
 export class Connection implements Caller, QueuedReader {
   waited: QueuedReader['waited'] = null
   presence: Caller['presence'] = 'connected'
+  readonly address: string | undefined
   operations = 0
   /** The memory that this connection holds in input, commands and replies, as last reported. */
   heldBytes = 0
@@ -125,6 +128,7 @@ export class Connection implements Caller, QueuedReader {
 
   constructor(id: number, socket: Socket, shared: Shared, hooks: ConnectionHooks) {
     this.#socket = socket
+    this.address = socket.remoteAddress
     this.#output = socket instanceof TLSSocket ? slicedWriter(socket) : socket
     this.#shared = shared
     this.#hooks = hooks
@@ -321,6 +325,7 @@ export class Connection implements Caller, QueuedReader {
     this.#shared.counters.countCommand(command)
     const slot = this.#begin(command, 1, plain.bytes, plain.content ? 0 : this.#shared.node.largestValueBytes)
     if (slot === null) return
+    slot.requestBytes = command.length + plain.key.length + (plain.content?.bytes.length ?? 0)
     const refusal = overBudget(plain.content?.bytes, target, this.#shared)
     if (refusal !== null) this.#execute(jobOf(evictionOf(plain.key, refusal), this.#shared), slot)
     else if (!this.#queues.gather(target, plain, slot)) this.#execute(jobOf(planOf(plain), this.#shared), slot)
@@ -329,6 +334,7 @@ export class Connection implements Caller, QueuedReader {
   #run(job: Job, commandBytes: number, wordCount: number): void {
     const slot = this.#begin(this.#session.command, Math.max(1, job.operations), commandBytes, job.reservedBytes)
     if (slot === null) return
+    slot.requestBytes = this.#session.requestBytes
     slot.wordCount = wordCount
     this.#wordCount += wordCount
     this.#execute(job, slot)
@@ -364,9 +370,9 @@ export class Connection implements Caller, QueuedReader {
       return true
     }
     const runCostly = (work: () => void): void => this.#costlyWork.add(slot, work)
-    const { target } = this.#session.client
+    const { target, protocol } = slot
     job.run(
-      { shared: this.#shared, target, protocol: slot.protocol, queues: this.#queues, hold, holdAtLeast, runCostly },
+      { shared: this.#shared, target, protocol, note: slot, queues: this.#queues, hold, holdAtLeast, runCostly },
       { resolve: (reply) => this.#end(slot, reply), reject: (error) => this.#fail(slot, error) },
     )
   }
@@ -377,7 +383,8 @@ export class Connection implements Caller, QueuedReader {
 
   #end(slot: Slot, reply: Reply): void {
     this.#schedule()
-    this.#hooks.onServed?.(isFailure(reply), this.#now - slot.startedAt)
+    const ms = this.#now - slot.startedAt
+    this.#hooks.onServed?.(isFailure(reply), ms)
     this.#running--
     runningCommands--
     this.#isExclusive = false
@@ -385,18 +392,23 @@ export class Connection implements Caller, QueuedReader {
     this.#wordCount -= slot.wordCount
     this.#reservedBytes -= slot.reservedBytes
     if (this.presence !== 'gone') this.#fill(slot, reply)
+    auditCommand(this.#shared.service.access.audit, slot, reply, ms)
   }
 
   #addSlot(command: string, operations: number, bytes: number, reservedBytes: number): Slot {
-    const { protocol } = this.#session.client
+    const { protocol, target } = this.#session.client
     const slot = {
       command,
+      target,
       operations,
       protocol,
       startedAt: this.#now,
       bytes,
       reservedBytes,
       wordCount: 0,
+      requestBytes: 0,
+      deleted: undefined,
+      waitsOnPurpose: false,
       reply: null,
       isValue: false,
     }

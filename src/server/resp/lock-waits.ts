@@ -6,7 +6,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { answer } from '../../core/receiver.ts'
-import type { CommandPlan } from './commands/command.ts'
+import type { AuditNote, CommandPlan } from './commands/command.ts'
 import { type Job, runOperations } from './execution.ts'
 import type { Result } from './key-operation.ts'
 import { LOCK_WAIT_MS } from './limits.ts'
@@ -38,18 +38,19 @@ export class LockWaits {
     if (token === undefined || token.length > TOKEN_BYTES_MAX || plan.operations.length > 1) return job
     const run: Job['run'] = (execution, receiver) => {
       const attempt = (): Promise<Results> => runOperations(plan.operations, execution)
-      answer(receiver, this.#acquire(key, token, attempt).then(plan.reply))
+      answer(receiver, this.#acquire(key, token, attempt, execution.note).then(plan.reply))
     }
     return { operations: job.operations, reservedBytes: job.reservedBytes, isExclusive: false, run }
   }
 
-  async #acquire(key: string, token: Uint8Array, attempt: () => Promise<Results>): Promise<Results> {
+  async #acquire(key: string, token: Uint8Array, attempt: () => Promise<Results>, note: AuditNote): Promise<Results> {
     const last = this.#streak
     const from = performance.now()
     const isRepeat = last?.key === key && from - last.refusedAt < LOCK_WAIT_MS.apart && last.token.equals(token)
     const until = isRepeat ? from + Math.min(LOCK_WAIT_MS.each, last.leftMs) : from
     let results = await attempt()
     while (isTaken(results) && performance.now() < until && this.#isAlone()) {
+      note.waitsOnPurpose = true
       await delay(LOCK_WAIT_MS.poll)
       if (this.#isAlone()) results = await attempt()
     }

@@ -4,7 +4,7 @@
 // A principal holds no rights itself: `authorize` looks its token up again on every call. A front end may therefore
 // keep a principal for the life of a connection, and a revoked token still stops working at once.
 
-import type { AuditLog, AuditedCall } from './audit-log.ts'
+import { AuditLog, type AuditedCall } from './audit-log.ts'
 import { type Rejected, rejected, type Principal } from './requests.ts'
 import { type Permission, Scopes } from './scopes.ts'
 
@@ -18,29 +18,28 @@ export interface StoredToken {
   readonly scopes: readonly string[]
 }
 
-export interface Authentication {
-  /** Gives the `hash` of a token. */
-  readonly hash: (token: string) => string
-  readonly audit: AuditLog
-}
+/** Gives the `hash` of a token. */
+type Hash = (token: string) => string
 
 const NO_TOKEN = rejected('unauthenticated', 'this node requires a token, and the request has none')
 const BAD_TOKEN = rejected('unauthenticated', 'the token is not known to this node, or has been revoked')
 const EVERY_SCOPE: readonly string[] = ['admin']
 
 export class AccessControl {
-  readonly #authentication: Authentication | null
+  readonly audit: AuditLog
+  readonly #hash: Hash | null
   /** The tokens, by hash. A client cannot choose the hash of its guess, so the time of a look-up reveals no token. */
   #tokens: ReadonlyMap<string, { readonly principal: Principal; readonly scopes: Scopes }> = new Map()
   readonly #listeners: (() => void)[] = []
 
   /** With null, authentication is off and everything is allowed. Otherwise no token is valid until `setTokens`. */
-  constructor(authentication: Authentication | null) {
-    this.#authentication = authentication
+  constructor(hash: Hash | null, audit: AuditLog = new AuditLog(null, () => 0)) {
+    this.#hash = hash
+    this.audit = audit
   }
 
   get isEnabled(): boolean {
-    return this.#authentication !== null
+    return this.#hash !== null
   }
 
   /** Replaces all tokens. */
@@ -61,8 +60,8 @@ export class AccessControl {
 
   /** Never fails: a missing or wrong token gives a principal that `authorize` refuses. */
   authenticate(token: string | null): Principal {
-    if (this.#authentication === null || token === null) return ANONYMOUS
-    return this.#tokens.get(this.#authentication.hash(token))?.principal ?? INVALID
+    if (this.#hash === null || token === null) return ANONYMOUS
+    return this.#tokens.get(this.#hash(token))?.principal ?? INVALID
   }
 
   scopesOf({ credential }: Principal): readonly string[] {
@@ -75,23 +74,17 @@ export class AccessControl {
     return this.#tokens.get(principal.credential)?.scopes.grant(permission, bucket) === true
   }
 
-  /**
-   * Null if the call is allowed. Refused and administrative calls go to the audit log. A rejection depends on the token
-   * alone, so it does not reveal whether the bucket exists.
-   */
+  /** Null if the call is allowed. A refusal goes to the audit log. */
   authorize(principal: Principal, permission: Permission, call: AuditedCall): Rejected | null {
-    if (this.#authentication === null) return null
-    const { audit } = this.#authentication
-    if (this.allows(principal, permission, call.bucket)) {
-      if (permission === 'admin') audit.administrative(principal.name, call)
-      return null
-    }
-    const rejection = this.#rejectionOf(principal, permission)
-    audit.refused(principal.name, call, rejection.detail)
+    if (this.allows(principal, permission, call.bucket)) return null
+    const rejection = this.rejectionOf(principal, permission)
+    const status = rejection.reason === 'forbidden' ? 403 : 401
+    this.audit.write('refused', { ...call, tokenName: principal.name, status, reason: rejection.detail })
     return rejection
   }
 
-  #rejectionOf({ name, credential }: Principal, permission: Permission): Rejected {
+  /** Why the principal lacks the permission. That depends on the token alone, so it reveals no bucket. */
+  rejectionOf({ name, credential }: Principal, permission: Permission): Rejected {
     if (!this.#tokens.has(credential)) return credential === ANONYMOUS.credential ? NO_TOKEN : BAD_TOKEN
     const scope =
       permission === 'read' || permission === 'write'

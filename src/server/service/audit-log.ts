@@ -1,4 +1,5 @@
-// Logs administrative calls and refused ones, with the token's name. A line never holds a token or a key.
+// Writes one line that says who made a call and how it ended. Calls that need `admin`, calls that delete many keys,
+// refused calls and slow ones get a line. A line never holds a token or a key.
 //
 // Each kind of line has a budget per token, and clients without a valid token share one. A flood of refusals therefore
 // hides neither an administrative call nor another token's refusal.
@@ -17,12 +18,50 @@ export interface AuditedCall {
   readonly client?: string | undefined
 }
 
+/** What became known while a call ran. */
+export interface AuditDetails {
+  /** Why access was refused. */
+  readonly reason?: string | undefined
+  /** The settings that the call has changed. */
+  readonly changed?: Readonly<Record<string, { readonly from: unknown; readonly to: unknown }>> | undefined
+  /** The number of keys that the call has deleted. */
+  readonly deleted?: number | undefined
+}
+
+export interface AuditLine extends AuditedCall, AuditDetails {
+  readonly tokenName: string | null
+  /** An HTTP status, also for a Redis command. */
+  readonly status: number
+  readonly ms?: number
+  readonly requestBytes?: number
+  readonly responseBytes?: number
+  readonly trace?: string | undefined
+}
+
 export const AUDIT_WINDOW_MS = 10_000
-/** The limits on lines, per token and window. */
-export const REFUSED_LINES_MAX = 20
-const ADMINISTRATIVE_LINES_MAX = 1000
+
+/** The reasons for a line. `linesMax` is per token and window. */
+export const AUDIT_KINDS = {
+  refused: { level: 'warn', message: 'access refused', linesMax: 20 },
+  administrative: { level: 'info', message: 'administrative call', linesMax: 1000 },
+  deletion: { level: 'info', message: 'deletion of many keys', linesMax: 1000 },
+  slow: { level: 'info', message: 'slow request', linesMax: 20 },
+  /** Any other request, if the log level is `debug`. */
+  request: { level: 'debug', message: 'request', linesMax: Infinity },
+} as const
+
+export type AuditKind = keyof typeof AUDIT_KINDS
+
+/** A call that names each key that it deletes gets a line from this number of keys. */
+export const MANY_KEYS = 100
 /** Tokens come and go, so the budgets are reset if there are ever this many. */
 const BUDGETS_MAX = 32_768
+
+export interface AuditSettings {
+  /** A request that takes this long is slow. With 0, none is. */
+  readonly slowMs: number
+  readonly logsEveryRequest: boolean
+}
 
 interface Budget {
   endsAtMs: number
@@ -32,43 +71,50 @@ interface Budget {
 }
 
 export class AuditLog {
-  readonly #logger: Logger
+  readonly #logger: Logger | null
   readonly #monotonic: () => number
+  readonly #settings: AuditSettings
   readonly #budgets = new Map<string, Budget>()
 
-  constructor(logger: Logger, monotonic: () => number) {
+  constructor(
+    logger: Logger | null,
+    monotonic: () => number,
+    settings: AuditSettings = { slowMs: 0, logsEveryRequest: false },
+  ) {
     this.#logger = logger
     this.#monotonic = monotonic
+    this.#settings = settings
   }
 
-  administrative(tokenName: string | null, call: AuditedCall): void {
-    const fields = this.#fields('administrative', ADMINISTRATIVE_LINES_MAX, tokenName, call)
-    if (fields !== null) this.#logger.info(fields, 'administrative call')
+  get logsEveryRequest(): boolean {
+    return this.#settings.logsEveryRequest
   }
 
-  refused(tokenName: string | null, call: AuditedCall, reason: string): void {
-    const fields = this.#fields('refused', REFUSED_LINES_MAX, tokenName, call)
-    if (fields !== null) this.#logger.warn({ ...fields, reason }, 'access refused')
+  isSlow(ms: number): boolean {
+    const { slowMs } = this.#settings
+    return slowMs > 0 && ms >= slowMs
   }
 
-  /** Returns the fields of a log line, or null if the token's budget of lines is used up. */
-  #fields(
-    audit: string,
-    linesMax: number,
-    tokenName: string | null,
-    call: AuditedCall,
-  ): Record<string, unknown> | null {
-    const budget = this.#budget(`${audit} ${tokenName ?? ''}`)
+  write(kind: AuditKind, { tokenName, operation, bucket, member, ms, ...rest }: AuditLine): void {
+    const { level, message, linesMax } = AUDIT_KINDS[kind]
+    const budget = this.#budget(`${kind} ${tokenName ?? ''}`)
     if (++budget.lines > linesMax) {
       budget.suppressed++
-      return null
+      return
     }
-    const { suppressed } = budget
+    const fields = {
+      audit: kind,
+      tokenName,
+      operation,
+      // The names may not be valid.
+      bucket: bucket?.slice(0, BUCKET_BYTES_MAX),
+      member: member?.slice(0, BUCKET_BYTES_MAX),
+      ...rest,
+      ms: ms && Math.round(ms * 10) / 10,
+      suppressed: budget.suppressed || undefined,
+    }
     budget.suppressed = 0
-    const { operation, client } = call
-    // The names are not validated yet.
-    const [bucket, member] = [call.bucket, call.member].map((name) => name?.slice(0, BUCKET_BYTES_MAX))
-    return { audit, tokenName, operation, bucket, member, client, ...(suppressed > 0 && { suppressed }) }
+    this.#logger?.[level](fields, message)
   }
 
   #budget(key: string): Budget {

@@ -9,9 +9,11 @@ import { type Receiver, receiverAt, withItem } from '../../core/receiver.ts'
 import type { KeyOperation, KeyOptions } from '../../dynamo/coordinator/operations.ts'
 import type { Step } from '../../core/atomic/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
+import type { Load } from '../../support/telemetry/callers.ts'
 import type { NodeApi } from '../node/api.ts'
 import { type Admission, OVERLOADED, type Work } from './admission.ts'
 import { applyDeadline } from './checks.ts'
+import { bytesOf, countOutcome, countRequest } from './costs.ts'
 import { METHODS, type MethodDeps, type MethodRules, type RequestOf, type ResultOf } from './methods.ts'
 import type { NewBuckets } from './new-buckets.ts'
 import type { Caller, Rejected } from './requests.ts'
@@ -51,7 +53,8 @@ export class Intake {
     items: Call['items'],
     receiver: Receiver<ResultOf<M>>,
   ): void {
-    this.admit(new Operation(this, method, request, options, items, receiver))
+    const load = countRequest(this.deps.node.callers, method, request, options, items)
+    this.admit(new Operation(this, method, request, options, items, receiver, load))
   }
 
   /** Admission control calls `Operation.start` when it is the operation's turn, or `Operation.refuse`. */
@@ -100,6 +103,7 @@ class Operation implements Work, Call {
   readonly #intake: Intake
   readonly #request: RequestOf<Method>
   readonly #receiver: Receiver<ResultOf<Method>>
+  readonly #load: Load
   readonly #firstSentAtMs: number | null
   #release: (() => void) | null = null
 
@@ -110,9 +114,9 @@ class Operation implements Work, Call {
     options: OptionsOf<Method> & Options,
     items: Call['items'],
     receiver: Receiver<ResultOf<Method>>,
+    load: Load,
   ) {
     const { content, steps, ops, retryAgeMs }: Options = options
-    const parts: readonly { readonly content?: Content | null | undefined }[] | undefined = steps ?? ops
     const arrivedAt = options.idempotencyKey === undefined ? undefined : request.caller?.arrivedAt
     if (arrivedAt !== undefined) options.arrivedAt = arrivedAt
     this.method = method
@@ -120,12 +124,11 @@ class Operation implements Work, Call {
     this.items = items
     this.size = items?.length ?? 1
     this.caller = request.caller
-    this.bytes = items
-      ? 0
-      : (content?.bytes.length ?? parts?.reduce((sum, part) => sum + (part.content?.bytes.length ?? 0), 0) ?? 0)
+    this.bytes = items ? 0 : (content?.bytes.length ?? bytesOf(steps ?? ops))
     this.#intake = intake
     this.#request = request
     this.#receiver = receiver
+    this.#load = load
     this.#firstSentAtMs = retryAgeMs === undefined ? null : intake.node.nowMs() - retryAgeMs
   }
 
@@ -165,7 +168,7 @@ class Operation implements Work, Call {
     return (this.items ?? []).map((item, at) => {
       const options = withItem(this.options, item)
       const receiver = receiverAt(this.#receiver, at)
-      return new Operation(this.#intake, this.method, this.#requestAt(at), options, undefined, receiver)
+      return new Operation(this.#intake, this.method, this.#requestAt(at), options, undefined, receiver, this.#load)
     })
   }
 
@@ -190,6 +193,7 @@ class Operation implements Work, Call {
   resolve(outcome: OutcomeOf<Method>, at?: number): void {
     const { resultOf } = METHODS[this.method] as MethodRules<Method>
     this.#release?.()
+    countOutcome(this.#load, outcome)
     this.#receiver.resolve(resultOf(outcome, this.#requestAt(at), this.#intake.deps), at)
   }
 

@@ -20,7 +20,7 @@ import type { KeyRequest, LeaseReadRequest, LeaseReadResult, Rejected } from './
 import { Snapshots, type SnapshotsNode } from './snapshots.ts'
 import { Watchers, type WatchersNode } from './watchers.ts'
 
-export type ServiceDeps = IntakeNode & WatchersNode & SnapshotsNode & Pick<NodeApi, 'clusterId' | 'sealer'>
+export type ServiceDeps = IntakeNode & WatchersNode & SnapshotsNode & Pick<NodeApi, 'clusterId' | 'sealer' | 'callers'>
 
 export class KvService {
   readonly access: AccessControl
@@ -65,7 +65,8 @@ export class KvService {
     const { principal, bucket } = request
     if (items && !this.access.allows(principal, permission, bucket)) return this.#runEach(method, request, receiver)
     const options =
-      this.access.authorize(principal, permission, { operation, bucket }) ?? optionsOf(request, this.#deps)
+      this.access.authorize(principal, permission, { operation, bucket, client: request.caller?.address }) ??
+      optionsOf(request, this.#deps)
     const isRefused = 'type' in options
     if (items && (isRefused || !items.every((item) => isPlain(item, request as KeyRequest, this.#deps))))
       this.#runEach(method, request, receiver)

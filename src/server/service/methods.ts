@@ -110,7 +110,7 @@ export type RequestOf<M extends Method> = Signatures[M][0]
 export type ResultOf<M extends Method> = Signatures[M][1]
 
 export interface MethodDeps {
-  readonly node: Pick<NodeApi, 'clusterId' | 'sealer' | 'readiness' | 'nowMs' | 'getBucket'>
+  readonly node: Pick<NodeApi, 'clusterId' | 'sealer' | 'readiness' | 'nowMs' | 'getBucket' | 'callers'>
   readonly limits: ServiceLimits
   readonly access: AccessControl
 }

@@ -45,6 +45,8 @@ export interface Principal {
 export interface Caller {
   /** `half-closed`: it has closed its sending side, and may or may not still read. */
   readonly presence: 'connected' | 'half-closed' | 'gone'
+  /** Its network address. */
+  readonly address?: string | undefined
   /** When the caller's request began to arrive, in monotonic time. Absent if the caller sends several requests. */
   readonly arrivedAt?: number
   /** Whether it has asked that other callers go first. */

@@ -7,6 +7,7 @@ import type { GetOutcome, WrongBucketMode } from '../../dynamo/coordinator/opera
 import { asWritten } from '../../core/causality/touch.ts'
 import type { NodeApi } from '../node/api.ts'
 import { checkNames, checkPrefix, checkRange, checkReady } from './checks.ts'
+import { countChanges, countRequest } from './costs.ts'
 import {
   CHANGES_CURSOR_CHARS_MAX,
   CHANGES_LIMIT_MAX,
@@ -139,6 +140,7 @@ export class Watchers {
       const rejection = this.#deps.access.authorize(principal, 'read', { operation: 'changes', bucket })
       if (rejection !== null || this.#isDraining) return rejection ?? DRAINING
       if (outcome.type !== 'changes') return outcome
+      countChanges(countRequest(this.#deps.node.callers, 'changes', request, { bucket }), outcome.changes)
       const changes =
         this.#changes.get(outcome.changes) ??
         outcome.changes.map(({ key, outcome: read }) => ({ key, state: this.#stateOf(bucket, key, read) }))

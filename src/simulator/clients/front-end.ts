@@ -58,6 +58,7 @@ export class FrontEnd {
       nowMs: node.nowMs.bind(node),
       getBucket: node.getBucket.bind(node),
       status: node.status,
+      callers: node.callers,
       get snapshots() {
         return node.snapshots
       },

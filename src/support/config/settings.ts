@@ -301,6 +301,7 @@ export const SettingsSchema = Type.Object({
     expected: 'a number of hosts, 1 to 1000',
   }),
   drainMs: duration('time for finishing requests at shutdown', 10_000, 0, 600_000),
+  slowMs: duration('a request that takes this long is logged; 0 turns that off', 500, 0, 600_000),
   logLevel: choice(`lowest level that is logged: ${LOG_LEVELS.join(', ')}`, LOG_LEVELS, 'info'),
   logFormat: choice(
     'format of the log: json, text, or auto for text on a terminal and JSON elsewhere',

@@ -11,6 +11,7 @@ import {
   listOf,
   type Message,
   NAME,
+  nullable,
   oneOf,
   optional,
   tuple,
@@ -77,6 +78,24 @@ export const RATES = {
   reply: {
     /** Hottest first. Buckets have their plain names, without a generation. */
     keys: listOf(KEY_RATE),
+  },
+}
+
+/** Asks for the callers that have put the most load on the receiver (telemetry/callers.ts). */
+export const CALLERS = {
+  request: {},
+  reply: {
+    /** Heaviest first, with their load per second. */
+    callers: listOf(
+      tuple({
+        tokenName: nullable(NAME),
+        address: nullable(NAME),
+        bucket: BUCKET,
+        operations: AMOUNT,
+        bytes: AMOUNT,
+        cost: AMOUNT,
+      }),
+    ),
   },
 }
 

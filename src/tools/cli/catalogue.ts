@@ -53,6 +53,7 @@ const GROUPS: Readonly<Record<string, readonly Omit<CatalogueEntry, 'group'>[]>>
       load: () => import('./commands/hints.ts'),
     },
     { name: 'hot-keys', summary: 'show the most requested keys', load: () => import('./commands/hot-keys.ts') },
+    { name: 'callers', summary: 'show who loads the cluster most', load: () => import('./commands/callers.ts') },
     { name: 'token', summary: 'create, list or revoke access tokens', load: () => import('./commands/token.ts') },
   ],
   'Data transfer commands:': [
@@ -114,6 +115,7 @@ const READING = [
   'ring',
   'hints',
   'hot-keys',
+  'callers',
   'plan-capacity',
   'simulate',
   'config',

@@ -35,7 +35,7 @@ export interface Served {
 
 /** Serves `node`, or else a new cluster of one node. Each token is the name of its scope. */
 export async function serve(newBuckets: NewBucketPolicy = 'siblings', node?: TestNode): Promise<Served> {
-  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(SILENT_LOGGER, Date.now) })
+  const access = new AccessControl(hashToken, new AuditLog(SILENT_LOGGER, Date.now))
   access.setTokens(['admin', 'write:*', 'read:*'].map((name) => ({ name, hash: hashToken(name), scopes: [name] })))
   node ??= await startNode({ clock: new SystemClock() })
   const server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, access, newBuckets })

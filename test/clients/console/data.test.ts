@@ -106,6 +106,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await using _route = await page.route('**/v1/hot-keys*', (route) => route.fulfill({ json: report }))
     await page.goto(`${cluster.urls[0]}/console#/overview`)
     await shows(page, 'No key is hot right now')
+    await page.getByRole('table', { name: 'Callers' }).getByText('a-sized').first().waitFor()
   })
 
   test('siblings are shown side by side, and resolved by keeping one or by merging', async () => {

@@ -40,7 +40,7 @@ let routes: Route[]
 
 beforeAll(async () => {
   let nowMs = 0
-  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(logger, () => (nowMs += AUDIT_WINDOW_MS)) })
+  const access = new AccessControl(hashToken, new AuditLog(logger, () => (nowMs += AUDIT_WINDOW_MS)))
   access.setTokens(
     Object.keys(GRANTS).map((scope) => ({ name: scope, hash: hashToken(tokenOf(scope)), scopes: [scope] })),
   )
@@ -230,7 +230,7 @@ test('a token sees only the hot keys of buckets that it may read, and monitor se
 })
 
 function accessFor(...scopes: string[]): AccessControl {
-  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(recordingLogger(), () => 0) })
+  const access = new AccessControl(hashToken, new AuditLog(recordingLogger(), () => 0))
   access.setTokens(scopes.map((scope) => ({ name: scope, hash: hashToken(tokenOf(scope)), scopes: [scope] })))
   return access
 }

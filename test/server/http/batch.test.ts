@@ -415,7 +415,7 @@ test('a batch passes the same guards as a single request', async () => {
 test('each operation needs the scope for its own bucket', async () => {
   const ignore = (): void => {}
   const audit = new AuditLog({ debug: ignore, info: ignore, warn: ignore, error: ignore }, () => 0)
-  const access = new AccessControl({ hash: (token) => `hash of ${token}`, audit })
+  const access = new AccessControl((token) => `hash of ${token}`, audit)
   access.setTokens([{ name: 'app', hash: 'hash of t', scopes: ['write:b', 'read:c'] }])
   await app.close()
   app = await buildHttpApp({ node, logger: null, access })

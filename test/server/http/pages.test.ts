@@ -45,7 +45,7 @@ test('a browser is sent from / to the console, and every other client gets a few
 })
 
 test('the pages need no token, but a host name that is not allowed gets none of them', async () => {
-  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(recordingLogger(), () => 0) })
+  const access = new AccessControl(hashToken, new AuditLog(recordingLogger(), () => 0))
   const guarded = await buildHttpApp({ node, logger: null, access, allowedHosts: [] })
   for (const [url, status] of Object.entries({ '/': 302, '/console': 200, '/docs': 200 })) {
     expect((await guarded.inject({ url, headers: BROWSER })).statusCode, url).toBe(status)

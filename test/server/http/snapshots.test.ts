@@ -118,8 +118,7 @@ test('a refusal has its obstacle', async () => {
 })
 
 test('taking, reading and ending need read on the buckets', async () => {
-  const audit = { refused: () => {}, administrative: () => {} }
-  const access = new AccessControl({ hash: (token) => token, audit: audit as never })
+  const access = new AccessControl((token) => token)
   access.setTokens([
     { name: 'both', hash: 'both', scopes: ['read:a', 'read:b'] },
     { name: 'one', hash: 'one', scopes: ['read:a'] },

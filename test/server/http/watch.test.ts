@@ -445,7 +445,7 @@ test('shutdown ends all watchers at once, also those that do not read', async ()
 
 test('a token sees only its buckets, and its revocation ends its watchers', async () => {
   const logger = recordingLogger()
-  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(logger, () => 0) })
+  const access = new AccessControl(hashToken, new AuditLog(logger, () => 0))
   const tokenOf = (name: string, scope: string) => ({ name, hash: hashToken(name), scopes: [scope] })
   access.setTokens(['revoked', 'narrowed', 'kept'].map((name) => tokenOf(name, 'read:b')))
   await start({}, access)

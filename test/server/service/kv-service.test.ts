@@ -3,12 +3,13 @@
 import { beforeEach, expect, test, vi } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { Content } from '../../../src/core/causality/version.ts'
+import { ANONYMOUS } from '../../../src/server/service/access-control.ts'
 import { KvService } from '../../../src/server/service/kv-service.ts'
 import type { ListRequest, PutRequest, RejectReason } from '../../../src/server/service/requests.ts'
 import { RECEIPT, startNode, type TestNode } from '../http/in-memory-node.ts'
 
 const A_TOKEN: unknown = expect.any(String)
-const KEY = { bucket: 'b', key: 'k' }
+const KEY = { principal: ANONYMOUS, bucket: 'b', key: 'k' }
 const content = (more: Partial<Content> = {}): Content => ({
   contentType: 'text/plain',
   meta: [],
@@ -44,10 +45,10 @@ test('the token of a read supersedes the siblings that it saw', async () => {
 
 test('undefined options stay absent, and the defaults are filled in', async () => {
   await service.call('get', { ...KEY, r: undefined, sloppy: undefined, explain: false })
-  await service.call('list', { bucket: 'b', cursor: '' })
+  await service.call('list', { principal: ANONYMOUS, bucket: 'b', cursor: '' })
   expect(node.asked).toStrictEqual([
     { bucket: 'b', prefix: '', limit: 100, cursor: null, timeoutMs: 5000 },
-    { ...KEY, timeoutMs: 5000, trace: null },
+    { bucket: 'b', key: 'k', timeoutMs: 5000, trace: null },
   ])
 })
 

@@ -60,6 +60,7 @@ test('every command goes through the proxy, with its credentials', async () => {
   const lines = [
     ...['bucket b changesSeconds=60', 'bucket locks conflict=atomic', 'put b a/../k v', 'get b a/../k', 'keys b'],
     ...['watch b a/../k --limit 1', 'lock locks k -- true', 'cluster', 'ring', 'hints', 'hot-keys', 'repair'],
+    'callers',
     ...['import - --bucket b', 'export - --bucket b', `backup ${backup}`, 'delete b imported', `restore ${backup}`],
     'bench --duration 0.1 --keys 1 --concurrency 1',
   ]

@@ -289,7 +289,7 @@ test('a prune reads a piped backup, follows the pages of a listing, and shows pr
 })
 
 test('a dry run needs only to read its target, and a prune only to write it', async () => {
-  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(SILENT_LOGGER, () => 0) })
+  const access = new AccessControl(hashToken, new AuditLog(SILENT_LOGGER, () => 0))
   access.setTokens(['read', 'write'].map((name) => ({ name, hash: hashToken(name), scopes: [`${name}:${bucket}`] })))
   const server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, access })
   onTestFinished(() => server.close(0))

@@ -12,6 +12,7 @@ import { Charts } from './charts.tsx'
 import { Events } from './events.tsx'
 import { Advice } from './finding-list.tsx'
 import { type Finding, findingsOf } from './health.ts'
+import { Callers } from './callers.tsx'
 import { HotKeys } from './hot-keys.tsx'
 import { MemberTable } from './member-table.tsx'
 import { RefusedCommands } from './refused-commands.tsx'
@@ -75,6 +76,7 @@ export function OverviewScreen(props: { polled: Polled; identity: Identity; isSt
           </Card>
         </div>
       )}
+      {polled.isMonitored && <Callers />}
       {mayReadAny(identity) && <HotKeys />}
     </>
   )

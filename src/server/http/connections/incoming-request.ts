@@ -26,6 +26,10 @@ export class IncomingRequest extends IncomingMessage implements Caller {
   /** How long its connection had been paused when it was read. A retry has aged by that much. */
   pausedMs = 0
   arrivedAt: number = performance.now()
+  /** Kept, because a closed socket no longer knows it. */
+  readonly address: string | undefined = this.socket.remoteAddress
+  /** The bytes of the body that have arrived. */
+  bodyBytes = 0
   operations = 0
   #chunks = 0
   #isYielding = false
@@ -43,6 +47,7 @@ export class IncomingRequest extends IncomingMessage implements Caller {
 
   /** Node's parser calls this with each chunk of the body, and with null at the end. */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
+    this.bodyBytes += chunk?.length ?? 0
     if (++this.#chunks % CHUNKS_PER_TURN === 0) this.#yieldTurn()
     return super.push(chunk, encoding)
   }

@@ -5,6 +5,8 @@ import type { FastifyRequest, RouteOptions } from 'fastify'
 import type { AccessControl } from '../../service/access-control.ts'
 import type { Principal } from '../../service/requests.ts'
 import type { Permission } from '../../service/scopes.ts'
+import { noteForAudit } from '../audit.ts'
+import { pathParameter } from '../requests/key-target.ts'
 import { problemDocs } from '../openapi/docs.ts'
 import { refusalOfRejected } from '../errors/failures.ts'
 import type { Refusal } from '../errors/problems.ts'
@@ -36,22 +38,20 @@ const UNDECLARED: Permission = 'admin'
  */
 export function refusalOfAccess(access: AccessControl, request: FastifyRequest, required?: Permission): Refusal | null {
   request.principal = access.authenticate(access.isEnabled ? bearerToken(request.raw.headers.authorization) : null)
-  if (!access.isEnabled) return null
-  const { url, permission: declared } = routeOf(request)
-  const permission = required ?? declared
-  const bucket = parameter(request, 'bucket')
-  const lesser = required === undefined ? request.routeOptions.config.permissionWithoutChange : undefined
+  // Without tokens, only a call that needs `admin` has anything to note, and no call on keys does.
+  if (!access.isEnabled && request.url.startsWith('/v1/kv/')) return null
+  const permission = required ?? permissionOf(request)
+  const bucket = pathParameter(request, 'bucket')
   const allows = (one: Permission): boolean => access.allows(request.principal, one, bucket)
-  if (lesser !== undefined && allows(lesser) && !allows(permission)) return null
-  // Only admin calls and refusals are logged, so other calls skip building the description below.
-  if (permission !== 'admin' && allows(permission)) return null
-  const rejection = access.authorize(request.principal, permission, {
-    operation: `${request.method} ${url ?? '(no route)'}`,
-    bucket,
-    member: parameter(request, 'member'),
-    client: request.socket.remoteAddress,
-  })
-  return rejection === null ? null : refusalOfRejected(rejection)
+  if (allows(permission)) {
+    if (permission === 'admin') noteForAudit(request, { kind: 'administrative' })
+    return null
+  }
+  const lesser = required === undefined ? request.routeOptions.config.permissionWithoutChange : undefined
+  if (lesser !== undefined && allows(lesser)) return null
+  const rejection = access.rejectionOf(request.principal, permission)
+  noteForAudit(request, { kind: 'refused', reason: rejection.detail })
+  return refusalOfRejected(rejection)
 }
 
 /**
@@ -59,18 +59,14 @@ export function refusalOfAccess(access: AccessControl, request: FastifyRequest, 
  * the routes that do not pass through `KvService`.
  */
 export function refusalAfterBody(access: AccessControl, request: FastifyRequest): Refusal | null {
-  const isAllowed = access.allows(request.principal, routeOf(request).permission, parameter(request, 'bucket'))
-  return isAllowed ? null : refusalOfAccess(access, request, routeOf(request).permission)
+  const permission = permissionOf(request)
+  const isAllowed = access.allows(request.principal, permission, pathParameter(request, 'bucket'))
+  return isAllowed ? null : refusalOfAccess(access, request, permission)
 }
 
-function routeOf(request: FastifyRequest): { readonly url: string | undefined; readonly permission: Permission } {
+function permissionOf(request: FastifyRequest): Permission {
   const { config, url } = request.routeOptions
-  return { url, permission: url === undefined ? 'authenticated' : (config.permission ?? UNDECLARED) }
-}
-
-function parameter({ params }: FastifyRequest, name: string): string | undefined {
-  const value: unknown = typeof params === 'object' && params !== null ? Reflect.get(params, name) : undefined
-  return typeof value === 'string' ? value : undefined
+  return url === undefined ? 'authenticated' : (config.permission ?? UNDECLARED)
 }
 
 /** RFC 6750, section 2.1. Null if the header is absent or has another scheme. */

@@ -82,3 +82,9 @@ export function pathOf(url: string): string {
   const query = url.indexOf('?')
   return query < 0 ? url : url.slice(0, query)
 }
+
+/** A parameter of the route's path, before it is validated. */
+export function pathParameter({ params }: { readonly params: unknown }, name: string): string | undefined {
+  const value: unknown = typeof params === 'object' && params !== null ? Reflect.get(params, name) : undefined
+  return typeof value === 'string' ? value : undefined
+}

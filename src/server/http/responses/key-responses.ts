@@ -393,6 +393,7 @@ export function sendKeyResponse(reply: FastifyReply, { status, headers, body }: 
   if (status !== 204 && status !== 304) headers.push('content-length', String(body?.length ?? 0))
   const response = reply.raw.writeHead(status, headers)
   reply.hijack()
+  reply.request.responseBytes = body?.length ?? 0
   if (body === null) response.end()
   else if (body.length > STRING_BODY_BYTES_MAX) response.end(body)
   else response.end(body.toString('latin1'), 'latin1')

@@ -2,6 +2,7 @@
 // operations have started the response is 200, and every failure belongs to one result.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { noteDeletes, noteForAudit } from '../audit.ts'
 import type { LatencyRecorder } from '../../../support/telemetry/latency.ts'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
@@ -84,7 +85,9 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
     const hasLowPriority = callerOf(request.raw)?.hasLowPriority === true
     const isTimed = !hasLowPriority && entries.length <= TIMED_BATCH_MAX.operations && bytes <= TIMED_BATCH_MAX.bytes
     const results = entries.map(() => EMPTY_BODY)
+    let deleted = 0
     const finish = (index: number, { kind }: Entry, result: Result): void => {
+      if (kind?.name === 'delete' && result.status < 300) deleted++
       if (result.status >= 400 && kind?.isWrite !== false) result['outcome'] ??= 'not-applied'
       const encoded = format.encodeResult(result)
       const holdsValues = kind?.isWrite === false && (result.status === 200 || result.status === 300)
@@ -149,6 +152,8 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       scheduler.run({ chains: some, run, bytesRead: () => space.bytesRead })
     if (hasLowPriority) await lowPriority.run([...chains.values()], runChains)
     else await runChains([...chains.values()])
+    noteForAudit(request, { bucket: onlyBucketOf(entries) })
+    noteDeletes(request, deleted)
     return format.encodeResponse(results)
   }
 
@@ -189,6 +194,14 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       onSent(request, BATCH_ROUTE, 200)
     },
   )
+}
+
+/** The bucket of all valid operations, or undefined if they have several. */
+function onlyBucketOf(entries: readonly Entry[]): string | undefined {
+  const bucket = entries.find(({ operation }) => operation !== null)?.operation?.request.bucket
+  return entries.every(({ operation }) => operation === null || operation.request.bucket === bucket)
+    ? bucket
+    : undefined
 }
 
 function isWriteWithKey(entry: Entry | undefined): entry is ValidEntry {

@@ -1,9 +1,11 @@
 // The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics, hot
-// keys), and those that start a repair round, compact the files and accept a loss.
+// keys, callers), and those that start a repair round, compact the files and accept a loss.
 
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
+import { CALLERS_REPORTED_MAX } from '../../../support/telemetry/callers.ts'
+import { CallersJson } from '../../../support/schemas/callers.ts'
 import { CompactionJson } from '../../../support/schemas/compaction.ts'
 import { optional, type Shape } from '../../../support/schemas/parts.ts'
 import {
@@ -29,18 +31,13 @@ import { jsonRoutes } from './json-routes.ts'
 import type { KeyParams } from '../requests/key-target.ts'
 import { KeyPath, RingQuery } from '../openapi/schemas.ts'
 
-const HOT_KEYS_DEFAULT = 20
+const ROWS_DEFAULT = 20
 const HOT_KEYS_MAX = 500
 
-const HotKeysQuery = Type.Object({
-  limit: optional(
-    Type.Integer({
-      minimum: 1,
-      maximum: HOT_KEYS_MAX,
-      description: `The most keys to list; ${HOT_KEYS_DEFAULT} by default.`,
-    }),
-  ),
-})
+function limitQuery(rows: string, maximum: number): Type.TObject {
+  const description = `The most ${rows} to list; ${ROWS_DEFAULT} by default.`
+  return Type.Object({ limit: optional(Type.Integer({ minimum: 1, maximum, description })) })
+}
 
 const CompactionQuery = Type.Object({
   id: optional(
@@ -170,12 +167,23 @@ export function clusterRoutes(
     permission: 'authenticated',
     operationId: 'getHotKeys',
     summary: 'Shows the most requested keys of the cluster',
-    querystring: HotKeysQuery,
+    querystring: limitQuery('keys', HOT_KEYS_MAX),
     answer: jsonDoc('Request rates over the last three to four seconds, summed over the members.', HotKeysJson),
     handler: async ({ principal, query }) => {
       const { keys, unreported } = await node.status.hotKeys()
       const readable = keys.filter(({ bucket }) => access.allows(principal, 'read', bucket))
-      return { keys: readable.slice(0, query.limit ?? HOT_KEYS_DEFAULT), unreported }
+      return { keys: readable.slice(0, query.limit ?? ROWS_DEFAULT), unreported }
+    },
+  })
+  route<{ Querystring: { readonly limit?: number } }>('GET', '/v1/callers', {
+    permission: 'monitor',
+    operationId: 'getCallers',
+    summary: 'Shows the heaviest callers of the cluster',
+    querystring: limitQuery('callers', CALLERS_REPORTED_MAX),
+    answer: jsonDoc('Mean rates over the last minute, summed over the members.', CallersJson),
+    handler: async ({ query }) => {
+      const { callers, unreported } = await node.status.callers()
+      return { callers: callers.slice(0, query.limit ?? ROWS_DEFAULT), unreported }
     },
   })
 }

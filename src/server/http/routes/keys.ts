@@ -2,6 +2,7 @@
 // `KvService` and sends the formatted outcome.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify'
+import { noteForAudit } from '../audit.ts'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type {
@@ -234,9 +235,12 @@ function parseGet(request: HttpKeyRequest, reply: FastifyReply): KeyRequest | Le
   readOption(OPTIONS.resolve, request.raw.headers, request.query)
   const parsed = parseKeyRequest(request)
   const leaseMs = readOption(OPTIONS.lease, request.raw.headers)
-  return leaseMs === undefined
-    ? parsed
-    : { ...parsed, leaseMs, beginWaiting: () => whileConnected(request.raw, reply.raw) }
+  if (leaseMs === undefined) return parsed
+  const beginWaiting = (): AbortSignal => {
+    noteForAudit(request, { waitsOnPurpose: true })
+    return whileConnected(request.raw, reply.raw)
+  }
+  return { ...parsed, leaseMs, beginWaiting }
 }
 
 function parseRenewal(request: HttpKeyRequest, leaseMs: number | undefined): RenewRequest {

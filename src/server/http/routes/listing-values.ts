@@ -105,6 +105,8 @@ async function readAll(
       trace,
       expectConflict,
       salvage: request.salvage,
+      // No client has asked for this key, so the read does not make it hot.
+      times: 0,
       arrivedBeforeDrain: true,
     }
     let read = itemOf(bucket, key, await service.call('get', options), sent)

@@ -5,6 +5,7 @@ import { Type } from 'typebox'
 import { count, flag, optional, orNull, type Shape, text } from '../../../support/schemas/parts.ts'
 import { CURSOR_CHARS_MAX, LIST_LIMIT_MAX } from '../../service/limits.ts'
 import { deletePrefixPage, type PrefixDeletionDeps, type PrefixFailure } from '../../service/prefix-deletion.ts'
+import { noteForAudit } from '../audit.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { type Sent, withFixedQuorum } from '../errors/missed-quorums.ts'
 import { problemOfFailure, problemOfListing, refusalOfRejected } from '../errors/failures.ts'
@@ -82,10 +83,13 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
       'members-unreachable',
       'storage-full',
     ],
-    handler: async ({ principal, raw, headers, params: { bucket }, query }) => {
+    handler: async (request) => {
+      const { principal, raw, headers, query } = request
+      const { bucket } = request.params
       const { prefix, limit, cursor = '' } = query
       const r = readLevel(OPTIONS.r, headers, query)
       const w = readLevel(OPTIONS.w, headers, query)
+      const isDryRun = readFlag('dryRun', query.dryRun, 'bad-query')
       const result = await deletePrefixPage(deps, {
         principal,
         caller: callerOf(raw),
@@ -93,7 +97,7 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
         prefix,
         limit,
         cursor,
-        isDryRun: readFlag('dryRun', query.dryRun, 'bad-query'),
+        isDryRun,
         r,
         w,
         timeoutMs: readOption(OPTIONS.timeout, headers, query),
@@ -101,6 +105,8 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
         expectConflict: readOption(OPTIONS.expectConflict, headers),
         trace: readTrace(headers),
       })
+      if (!isDryRun)
+        noteForAudit(request, { kind: 'deletion', deleted: result.type === 'deleted' ? result.deleted : 0 })
       if (result.type === 'deleted')
         return { deleted: result.deleted, cursor: result.cursor, ...(result.hintsPending && { hintsPending: true }) }
       const problem = problemOf(result, bucket, { raisesQuorums: (r ?? w) !== undefined })

@@ -36,6 +36,8 @@ import { clusterState, keyPlacement, ringStatus } from './cluster-status.ts'
 import { EventLog } from './event-log.ts'
 import { healthOf } from './health.ts'
 import { hintStatus } from './hint-status.ts'
+import { callerReport } from './caller-report.ts'
+import type { CallerReport } from '../../../support/schemas/callers.ts'
 import { hotKeyReport } from './hot-key-report.ts'
 import { estimateKeys } from './key-estimate.ts'
 import { pollStalls, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
@@ -54,6 +56,7 @@ export class NodeStatus implements StatusApi {
   #eventLog: EventLog | null = null
   readonly #completenessPoll = new SharedPoll<string | null>()
   readonly #hotKeyPoll = new SharedPoll<HotKeyReport>()
+  readonly #callerPoll = new SharedPoll<CallerReport>()
   readonly #overviewPoll = new SharedPoll<MembersOverview>()
 
   /** The node must not have started yet. */
@@ -162,6 +165,10 @@ export class NodeStatus implements StatusApi {
 
   hotKeys(): Promise<HotKeyReport> {
     return this.#hotKeyPoll.join(() => hotKeyReport(this.#joined()))
+  }
+
+  callers(): Promise<CallerReport> {
+    return this.#callerPoll.join(() => callerReport(this.#joined()))
   }
 
   estimateKeys(bucket: string): KeyEstimate {

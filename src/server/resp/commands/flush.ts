@@ -25,15 +25,21 @@ const PACE: BatchPace = { keysFirst: GROUP_KEYS_MAX, batchMsMax: 200 }
 /** Given several buckets, a flush skips those that are not in use as databases. */
 async function flush(words: Words, execution: Execution, buckets: readonly string[]): Promise<Reply> {
   if (words.length > 2 || (words.length === 2 && !['sync', 'async'].includes(wordOf(words[1])))) throw SYNTAX
-  const { shared, target } = execution
+  const { shared, target, note } = execution
   const { service, databases } = shared
   const isOne = buckets.length === 1
   const used = buckets.filter((bucket) => isOne || ['atomic', 'lww'].includes(databases.conflictOf(bucket) ?? ''))
   let rejection = service.checkReady()
   for (const bucket of used.length > 0 ? used : [target.bucket])
-    rejection ??= service.access.authorize(target.principal, 'write', { operation: 'flush', bucket })
+    rejection ??= service.access.authorize(target.principal, 'write', {
+      operation: 'flush',
+      bucket,
+      client: target.caller.address,
+    })
   if (rejection !== null) throw errorOfRejected(rejection)
   let hasDeleted = false
+  let deleted = 0
+  note.deleted = deleted
   const batches = new DeleteBatches(shared.node, () => performance.now(), PACE)
   try {
     for (const bucket of used) {
@@ -42,7 +48,9 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
         for (const batch of batches.of(page)) {
           const deletes = batch.map((key) => ({ key, steps: [DELETE] }))
           // A flush has the connection to itself, so a batch may take the whole window.
-          await runOperations(deletes, there, undefined, WINDOW_OPERATIONS)
+          const results = await runOperations(deletes, there, undefined, WINDOW_OPERATIONS)
+          deleted += results.filter(({ existed }) => existed).length
+          note.deleted = deleted
           hasDeleted = true
         }
       }

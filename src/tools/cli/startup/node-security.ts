@@ -17,7 +17,7 @@ export interface NodeSecurity {
   stop(): void
 }
 
-type SecuritySettings = Pick<Settings, 'authFile' | 'tlsCert' | 'tlsKey'>
+type SecuritySettings = Pick<Settings, 'authFile' | 'tlsCert' | 'tlsKey' | 'slowMs' | 'logLevel'>
 
 const NOTHING = Buffer.alloc(0)
 
@@ -47,8 +47,12 @@ export async function loadSecurity(settings: SecuritySettings, logger: Logger, p
         })
   if (authFile !== null) await warnIfWritable(authFile, logger)
   if (pair !== null) followCertificate(pair, logger)
+  const logsEveryRequest = settings.logLevel === 'debug' || settings.logLevel === 'trace'
+  const audit = new AuditLog(logger, () => performance.now(), { slowMs: settings.slowMs, logsEveryRequest })
+  const access = new AccessControl(tokens && hashToken, audit)
+  if (tokens !== null) followTokens(tokens, access, logger)
   return {
-    access: tokens === null ? new AccessControl(null) : followTokens(tokens, logger),
+    access,
     certificate: pair && (() => pair.value),
     stop: () => {
       tokens?.stop()
@@ -57,8 +61,7 @@ export async function loadSecurity(settings: SecuritySettings, logger: Logger, p
   }
 }
 
-function followTokens(file: WatchedFiles<TokenEntry[]>, logger: Logger): AccessControl {
-  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(logger, () => performance.now()) })
+function followTokens(file: WatchedFiles<TokenEntry[]>, access: AccessControl, logger: Logger): void {
   const onChange = (tokens: readonly TokenEntry[]): void => {
     access.setTokens(tokens)
     if (tokens.length > 0) logger.info({ tokens: tokens.length }, 'loaded the auth file')
@@ -70,7 +73,6 @@ function followTokens(file: WatchedFiles<TokenEntry[]>, logger: Logger): AccessC
     onProblem: (problem) =>
       logger.error({ problem }, 'the auth file cannot be used, so the tokens that were loaded last stay valid'),
   })
-  return access
 }
 
 function followCertificate(files: WatchedFiles<Certificate>, logger: Logger): void {

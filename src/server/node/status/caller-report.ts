@@ -1,0 +1,33 @@
+// Finds the heaviest callers of the whole cluster. Each node counts the operations that it coordinates, so a caller's
+// load is the sum over the members.
+
+import type { CallerReport } from '../../../support/schemas/callers.ts'
+import { type CallerLoad, sumByCaller } from '../../../support/telemetry/callers.ts'
+import type { Components } from '../components.ts'
+import { poll } from './poll.ts'
+
+const BUDGET_MS = 1000
+
+export async function callerReport(components: Components): Promise<CallerReport> {
+  const { links, membership, featureLevels } = components
+  const { self } = components.clusterView()
+  const members = membership.table?.names ?? []
+  const ask = async (member: string): Promise<readonly CallerLoad[] | null> => {
+    if (member === self) return components.callers()
+    if (!links.reachable(member) || !featureLevels.supports(member, 'callers')) return null
+    return (await poll(links, member, { type: 'callers' }, BUDGET_MS))?.callers ?? null
+  }
+  const replies = await Promise.all(members.map(ask))
+
+  const sums = sumByCaller(replies.flatMap((callers) => callers ?? []))
+  const totalCost = sums.reduce((total, { cost }) => total + cost, 0)
+  const callers = sums.map(({ tokenName, address, bucket, operations, bytes, cost }) => ({
+    tokenName,
+    address,
+    bucket,
+    operationsPerSecond: Math.round(operations * 100) / 100,
+    bytesPerSecond: Math.round(bytes),
+    share: Math.round((cost / totalCost) * 1000) / 1000,
+  }))
+  return { callers, unreported: members.filter((_, i) => replies[i] === null) }
+}

@@ -1,0 +1,83 @@
+// Estimates what an operation costs the cluster, so that callers can be ranked by it (`telemetry/callers.ts`).
+//
+// A count of requests would hide the caller that lists a thousand values with each. So the unit is the read of one small
+// value. Each listed key is another unit, and so is each 4 KiB, as in DynamoDB's capacity units.
+
+import type { Content } from '../../core/causality/version.ts'
+import type { Method, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
+import type { Checked, Page } from '../../dynamo/coordinator/operations.ts'
+import type { CallerMeter, Load } from '../../support/telemetry/callers.ts'
+import type { BucketRequest } from './requests.ts'
+
+const BYTES_PER_UNIT = 4096
+/** Every replica stores a write, and there are usually three. */
+const WRITE_WEIGHT = 3
+
+const READS: ReadonlySet<Method | 'changes'> = new Set(['get', 'leaseRead', 'list', 'changes'])
+
+interface Part {
+  readonly content?: Content | null | undefined
+}
+
+/** The options of any operation that say how much it does. */
+interface Amounts extends Part {
+  readonly bucket: string
+  readonly times?: number
+  readonly keys?: readonly string[]
+  readonly steps?: readonly Part[]
+  readonly ops?: readonly Part[]
+}
+
+/** Counts a request as it arrives, with the bytes that it writes. Returns the load to which its outcome is added. */
+export function countRequest(
+  callers: CallerMeter,
+  method: Method | 'changes',
+  { principal, caller }: BucketRequest,
+  { bucket, times, keys, steps, ops, content }: Amounts,
+  items?: readonly Part[],
+): Load {
+  const load = callers.loadOf(principal.name, caller?.address ?? null, bucket)
+  const parts = items ?? steps ?? ops
+  const operations = Math.max(1, times ?? 0, keys?.length ?? 0, parts?.length ?? 0)
+  const bytes = parts === undefined ? (content?.bytes.length ?? 0) : bytesOf(parts)
+  load.operations += operations
+  load.bytes += bytes
+  load.cost += (operations + bytes / BYTES_PER_UNIT) * (READS.has(method) ? 1 : WRITE_WEIGHT)
+  return load
+}
+
+/** Counts what an operation has read. */
+export function countOutcome(load: Load, outcome: OutcomeOf<Method> | Checked): void {
+  if (outcome.type === 'found') countRead(load, 0, bytesOf(outcome.versions))
+  else if (outcome.type === 'page') countPage(load, outcome)
+  else if (outcome.type === 'updated') countRead(load, 0, outcome.body.length)
+  else if (outcome.type === 'executed') countRead(load, 0, bytesOf(outcome.results))
+  else if (outcome.type === 'committed') for (const result of outcome.results ?? []) countOutcome(load, result)
+}
+
+/** Counts a page of a feed, for which each changed key was read. */
+export function countChanges(load: Load, changes: readonly { readonly outcome: OutcomeOf<'get'> }[]): void {
+  countRead(load, changes.length, 0)
+  for (const { outcome } of changes) countOutcome(load, outcome)
+}
+
+function countRead(load: Load, units: number, bytes: number): void {
+  load.bytes += bytes
+  load.cost += units + bytes / BYTES_PER_UNIT
+}
+
+function countPage(load: Load, { keys, counted = 0, found = [], exported }: Page): void {
+  let bytes = 0
+  for (const key of keys) bytes += key.length
+  for (const { versions } of found) bytes += bytesOf(versions)
+  for (const line of exported?.lines ?? []) bytes += line?.text.length ?? 0
+  countRead(load, keys.length + counted + found.length, bytes)
+}
+
+/** The size of the values that these parts carry. */
+export function bytesOf(parts: readonly Part[] | undefined): number {
+  if (parts === undefined) return 0
+  let bytes = 0
+  for (const { content } of parts) bytes += content?.bytes.length ?? 0
+  return bytes
+}

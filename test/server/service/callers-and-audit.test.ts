@@ -1,0 +1,202 @@
+// What an operator can learn about callers, through HTTP, batches and the Redis port: who loads the cluster, and who has
+// changed or deleted what.
+
+import { expect, onTestFinished, test } from 'vitest'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
+import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
+import { createHttpServer } from '../../../src/server/http/server.ts'
+import { createRespServer } from '../../../src/server/resp/server.ts'
+import { AccessControl } from '../../../src/server/service/access-control.ts'
+import { Admission } from '../../../src/server/service/admission.ts'
+import { AuditLog, MANY_KEYS } from '../../../src/server/service/audit-log.ts'
+import { RedisCounters } from '../../../src/support/telemetry/traffic.ts'
+import { recordingLogger } from '../../helpers/recording-logger.ts'
+import { runCli } from '../../tools/cli/fake-node.ts'
+import { startCluster, startNode, type TestNode } from '../http/in-memory-node.ts'
+
+const SCOPES = { ops: 'admin', loader: 'write:*', reader: 'read:*', lister: 'read:*', watcher: 'monitor' }
+type Name = keyof typeof SCOPES
+const EVERY_REQUEST_MS = Number.MIN_VALUE
+
+async function serve(node: TestNode, { slowMs = 0, hasTokens = true } = {}) {
+  const logger = recordingLogger()
+  const audit = new AuditLog(logger, () => performance.now(), { slowMs, logsEveryRequest: false })
+  const access = new AccessControl(hasTokens ? (token) => token : null, audit)
+  access.setTokens(Object.entries(SCOPES).map(([name, scope]) => ({ name, hash: `secret-${name}`, scopes: [scope] })))
+  const admission = new Admission(NODE_EVENT_LOOP)
+  const http = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, access, admission })
+  const resp = await createRespServer({
+    ...{ node, admission, access, hosts: ['127.0.0.1'], port: 0, logger: recordingLogger() },
+    ...{ counters: new RedisCounters(), databases: [], isMultiLoose: false, tls: null },
+  })
+  onTestFinished(async () => void (await Promise.all([http.close(0), resp.close(0)])))
+  const ask = async (name: Name, method: string, path: string, body?: unknown, headers = {}) => {
+    const response = await fetch(`${http.address}/v1/${path}`, {
+      method,
+      headers: { authorization: `Bearer secret-${name}`, 'content-type': 'application/json', ...headers },
+      body: body === undefined ? null : JSON.stringify(body),
+    })
+    const text = await response.text()
+    return { status: response.status, text, json: () => JSON.parse(text) as Record<string, Record<string, unknown>[]> }
+  }
+  const batch = (op: string, bucket: string, count: number, more = {}) =>
+    ask('loader', 'POST', 'batch', {
+      ops: Array.from({ length: count }, (_, n) => ({ op, bucket, key: `private-${n}`, ...more })),
+    })
+  const redis = async (name: Name) => {
+    const client = await RawClient.connect(resp.port)
+    await client.send('AUTH', `secret-${name}`)
+    return client
+  }
+  return { url: http.address, ask, batch, redis, lines: () => logger.lines.splice(0) }
+}
+
+test('a token that loops over large listings comes before a busier reader of one small key', async () => {
+  const nodes = await startCluster()
+  const [a, b, c] = [await serve(nodes[0]), await serve(nodes[1]), await serve(nodes[2])]
+  await a.batch('put', 'reports', 1000, { text: 'x'.repeat(900) })
+  await a.ask('loader', 'PUT', 'kv/flags/dark', true)
+  const reads = Array.from({ length: 1000 }, () => ({ op: 'get', bucket: 'flags', key: 'dark' }))
+  for (let round = 0; round < 2; round++) {
+    for (let n = 0; n < 3; n++) await a.ask('reader', 'POST', 'batch', { ops: reads })
+    for (const member of [b, c])
+      expect((await member.ask('lister', 'GET', 'kv/reports?values=true&limit=1000')).json()['items']).toHaveLength(
+        1000,
+      )
+  }
+
+  const { callers = [], unreported } = (await a.ask('watcher', 'GET', 'callers')).json()
+  expect(unreported).toEqual([])
+  expect(callers.map(({ tokenName, bucket, address }) => [tokenName, bucket, address])).toEqual([
+    ['lister', 'reports', '127.0.0.1'],
+    ['reader', 'flags', '127.0.0.1'],
+    ['loader', 'reports', '127.0.0.1'],
+    ['loader', 'flags', '127.0.0.1'],
+  ])
+  expect(callers.reduce((sum, { share }) => sum + Number(share), 0)).toBeCloseTo(1, 1)
+  expect((await a.ask('reader', 'GET', 'callers')).status).toBe(403)
+  const { stdout } = await runCli(['callers', '--limit', '1', '--url', b.url, '--token', 'secret-watcher'])
+  expect(stdout.trim().split('\n').at(-1)).toMatch(/^lister +127\.0\.0\.1 +reports +\d\d% +[\d.]+ +[\d.]+ [KM]iB$/)
+
+  await nodes[2].lifecycle.stop()
+  expect((await a.ask('watcher', 'GET', 'callers')).json()['unreported']).toEqual(['node-2'])
+})
+
+test('the operations and bytes of Redis commands and of feeds are counted', async () => {
+  const node = await startNode()
+  const { ask, redis } = await serve(node)
+  await node.putBucket('redis-0', { conflict: 'atomic', changesSeconds: 60 })
+  const { cursor } = (await ask('lister', 'GET', 'changes/redis-0')).json()
+  using writer = await redis('loader')
+  using reader = await redis('reader')
+  await writer.pipeline('SET a 12345', 'SET b 12345', 'SET c 12345 NX')
+  await reader.pipeline('GET a', 'MGET b c')
+  await ask('lister', 'POST', 'changes/redis-0', { cursor })
+  const shares = new Map(node.callers.heaviest(9).map((one) => [one.tokenName, one.bytes / one.operations]))
+  expect(shares.get('loader')).toBeCloseTo(5)
+  expect(shares.get('reader')).toBeCloseTo(5)
+  expect(shares.get('lister')).toBeGreaterThan(0)
+})
+
+test('a listing makes no key hot', async () => {
+  const node = await startNode()
+  const { ask, batch } = await serve(node)
+  await batch('put', 'reports', 3, { text: 'x' })
+  for (let n = 0; n < 20; n++) await ask('lister', 'GET', 'kv/reports?values=true')
+  const { keys } = await node.status.hotKeys()
+  expect(keys.map(({ readsPerSecond }) => readsPerSecond)).toEqual([0, 0, 0])
+})
+
+test.each([true, false])(
+  'a change, a refused change and no change differ in the log (tokens: %s)',
+  async (hasTokens) => {
+    const { ask, lines } = await serve(await startNode(), { hasTokens })
+    await ask('ops', 'PUT', 'buckets/orders', { conflict: 'lww' })
+    expect(lines()).toMatchObject([{ changed: { configured: { from: false, to: true }, conflict: { to: 'lww' } } }])
+    const changed = await ask('ops', 'PUT', 'buckets/orders', { ttlSeconds: 1 })
+    await ask('ops', 'PUT', 'buckets/orders', { conflict: 'atomic' })
+    await ask('ops', 'PUT', 'buckets/orders', {})
+    const logged = lines()
+    expect(logged.map((line) => [line['status'], line['changed']])).toEqual([
+      [200, { ttlSeconds: { from: null, to: 1 } }],
+      [409, undefined],
+      [200, {}],
+    ])
+    expect(logged[0]).toMatchObject({
+      audit: 'administrative',
+      tokenName: hasTokens ? 'ops' : null,
+      operation: 'PUT /v1/buckets/:bucket',
+      bucket: 'orders',
+      client: '127.0.0.1',
+      ms: expect.any(Number),
+      requestBytes: '{"ttlSeconds":1}'.length,
+      responseBytes: changed.text.length,
+    })
+  },
+)
+
+test('each way to delete many keys gets one line with their number, and without a key or a token', async () => {
+  const node = await startNode()
+  const { ask, batch, redis, lines } = await serve(node)
+  await node.putBucket('redis-0', { conflict: 'atomic' })
+  using client = await redis('loader')
+  const keys = Array.from({ length: MANY_KEYS }, (_, n) => `private-${n}`)
+  const ways = {
+    'DELETE /v1/kv/:bucket': () => ask('loader', 'DELETE', 'kv/redis-0?prefix=private'),
+    'POST /v1/batch': () => batch('delete', 'redis-0', MANY_KEYS),
+    DEL: () => client.send('DEL', ...keys),
+    FLUSHDB: () => client.send('FLUSHDB'),
+    FLUSHALL: () => client.send('FLUSHALL'),
+  }
+  for (const [operation, deleteAll] of Object.entries(ways)) {
+    await batch('put', 'redis-0', MANY_KEYS, { text: 'x' })
+    await ask('loader', 'DELETE', 'kv/redis-0?prefix=private&dryRun=true')
+    await ask('loader', 'DELETE', 'kv/redis-0/other')
+    await deleteAll()
+    const logged = lines()
+    const bucket = operation === 'FLUSHALL' ? undefined : 'redis-0'
+    expect(logged).toMatchObject([
+      {
+        audit: 'deletion',
+        operation,
+        tokenName: 'loader',
+        client: '127.0.0.1',
+        bucket,
+        status: 200,
+        deleted: MANY_KEYS,
+      },
+    ])
+    expect(JSON.stringify(logged)).not.toMatch(/private|secret/)
+  }
+})
+
+test('a slow request gets one line, within a budget, unless it waits on purpose or has low priority', async () => {
+  const node = await startNode()
+  const { ask, redis, lines } = await serve(node, { slowMs: EVERY_REQUEST_MS })
+  await node.putBucket('redis-0', { conflict: 'lww', eviction: true, changesSeconds: 60 })
+  const lease = { 'quorate-lease': '10s', 'quorate-timeout': '50' }
+  await ask('loader', 'GET', 'kv/redis-0/missing', undefined, lease)
+  await ask('loader', 'PUT', 'kv/redis-0/private', 'abc')
+  await ask('reader', 'GET', 'kv/redis-0/private')
+  await ask('reader', 'PUT', 'kv/redis-0/private', 'abc')
+  await ask('loader', 'DELETE', 'kv/redis-0?prefix=none')
+  using client = await redis('lister')
+  await client.send('GET', 'private')
+  expect(lines()).toMatchObject([
+    { audit: 'slow', status: 404 },
+    { audit: 'slow', operation: 'PUT /v1/kv/:bucket/:key', bucket: 'redis-0', requestBytes: 5 },
+    { audit: 'slow', operation: 'GET /v1/kv/:bucket/:key', tokenName: 'reader', status: 200, responseBytes: 5 },
+    { audit: 'refused', status: 403 },
+    { audit: 'deletion', deleted: 0 },
+    { audit: 'slow', operation: 'GET', tokenName: 'lister', requestBytes: 'GETprivate'.length },
+  ])
+
+  expect((await ask('loader', 'GET', 'kv/redis-0/missing', undefined, lease)).status).toBe(404)
+  expect((await ask('reader', 'GET', 'kv/redis-0?lines=true', undefined, { priority: 'u=7' })).status).toBe(200)
+  expect((await ask('reader', 'GET', 'changes/redis-0')).status).toBe(200)
+  expect((await ask('reader', 'GET', 'kv/redis-0/private/watch')).status).toBe(200)
+  expect(lines()).toEqual([])
+
+  for (let n = 0; n < 100; n++) await ask('ops', 'GET', 'kv/redis-0/private')
+  expect(lines().length).toBeLessThanOrEqual(40)
+})
