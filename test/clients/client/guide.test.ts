@@ -1,4 +1,4 @@
-// The cart of the client's guide, taken from the page, keeps additions and removals of concurrent writers.
+// Runs programs that are taken from the guides: the cart of the client's guide, and the example of a cache.
 
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -38,4 +38,16 @@ test('the cart program prints what the guide shows, also on a second run', { tim
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT })
     expect(stdout).toBe(OUTPUT)
   }
+})
+
+test('the example of a cache starts and renders its page during an outage', { timeout: 120_000 }, async () => {
+  await using cluster = await startCluster({ nodes: 1, memory: true })
+  await cluster.kill(0)
+  const [, example = ''] = /```ts\n(.*?)```/s.exec(readFileSync(`${ROOT}/docs/guides/caching.md`, 'utf8')) ?? []
+  const program = `const render = async (page: string) => page.toUpperCase()
+    ${example.replace('http://127.0.0.1:7480', cluster.urls[0])}
+    console.log(html)`
+  expect(program).toContain(cluster.urls[0])
+  const args = ['--conditions=quorate-source', '--input-type=module-typescript', '--eval', program]
+  expect((await promisify(execFile)(process.execPath, args, { cwd: ROOT })).stdout).toBe('HOME\n')
 })

@@ -18,14 +18,13 @@ import { Machine, PROMETHEUS, whyNoMachines } from './machine.ts'
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/operations/production.md'), 'utf8')
 const NAMES = ['db1', 'db2', 'db3']
-const MEMBERS = NAMES.flatMap((name) => [name, `${name}.p2`])
 const WITHIN_MS = 180_000
 const WRITERS = 8
 /** The number of writes before the kill, and again after it. */
 const WRITES = 200
 
 interface Status {
-  readonly members: readonly { name: string; host: string; status: string; linkEncrypted: boolean | null }[]
+  readonly members: readonly { name: string; host: string; zone: string; status: string; linkEncrypted: boolean | null }[]
   readonly change: object | null
   readonly warnings: readonly string[]
 }
@@ -34,7 +33,7 @@ interface Status {
 const BLOCKS = PAGE.split(/^## /m).flatMap((section) =>
   [...section.matchAll(/^(.*)\n\n```sh\n([^]*?)^```$/gm)].map(([, where = '', commands = '']) => ({
     heading: section.slice(0, section.indexOf('\n')),
-    names: where === 'On each machine:' ? NAMES : [where.replace(/^On `(.*)`:$/, '$1')],
+    names: /^On (each|one) machine/.test(where) ? NAMES : [where.replace(/^On `(.*)`:$/, '$1')],
     commands,
   })),
 )
@@ -47,6 +46,8 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
   const on = (name: string): Machine => machines.get(name) ?? expect.fail(`there is no machine "${name}"`)
   let folder: string
   let network: Namespaces
+  /** The members that the steps so far have started. */
+  const started = [...NAMES]
 
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'quorate-production-'))
@@ -80,9 +81,10 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     await until(
       () => `all members are up: ${JSON.stringify(status)}`,
       async () => {
-        status = JSON.parse(await curl('https://db1:7480/v1/cluster')) as Partial<Status>
+        // db1 may be restarting.
+        status = JSON.parse(await curl('https://db1:7480/v1/cluster || echo {}')) as Partial<Status>
         const up = status.members?.filter((member) => ['alive', 'self'].includes(member.status))
-        return up?.length === MEMBERS.length && status.change === null
+        return up?.length === started.length && status.change === null
       },
       WITHIN_MS,
       500,
@@ -92,16 +94,18 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
 
   test('has no commands under a heading that these tests leave out', () => {
     const headings = ['Install', 'Create the credentials', 'Start the cluster', 'Monitor it', 'Back it up']
-    // walk.test.ts runs the last section.
-    expect([...new Set(BLOCKS.map(({ heading }) => heading))]).toEqual([...headings, 'Three nodes by hand'])
+    // walk.test.ts runs "Three nodes by hand".
+    const later = ['Three nodes by hand', 'Using every core']
+    expect([...new Set(BLOCKS.map(({ heading }) => heading))]).toEqual([...headings, ...later])
   })
 
-  test('forms a cluster of three hosts with two members each, which needs tokens and TLS', async () => {
+  test('forms a cluster of three members in three zones, which needs tokens and TLS', async () => {
     await follow('Create the credentials')
     await follow('Start the cluster')
-    const { members } = await settled()
-    expect(members.map(({ name }) => name).sort()).toEqual(MEMBERS)
-    expect(members.filter(({ linkEncrypted }) => linkEncrypted)).toHaveLength(MEMBERS.length - 1)
+    const { members, warnings } = await settled()
+    expect(warnings).toEqual([])
+    expect(members.map(({ name, zone }) => `${name} in ${zone}`).sort()).toEqual(NAMES.map((name) => `${name} in ${name}`))
+    expect(members.filter(({ linkEncrypted }) => linkEncrypted)).toHaveLength(NAMES.length - 1)
     const path = 'db2:7480/v1/kv/greetings/hello'
     expect(await curl(`https://${path}`, 'app')).toBe('good day')
     expect(await curl('-X PUT -d text https://db2:7480/v1/kv/greetigns/hello', 'app')).toContain('"no-such-bucket"')
@@ -116,16 +120,11 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     expect(new Set(listening)).toEqual(new Set(listed))
   })
 
-  test('puts no two replicas of a partition on one host, and gives no warning', async () => {
-    const { members, warnings } = await settled()
-    expect(warnings).toEqual([])
-    for (const { name, host } of members) expect(host).toBe(name.split('.')[0])
-    const ring = JSON.parse(await curl('https://db1:7480/v1/ring')) as {
-      members: { name: string }[]
-      preferenceLists: number[][]
-    }
-    const hostsOf = (list: number[]) => list.map((index) => ring.members[index]?.name.split('.')[0] ?? '').sort()
-    expect(ring.preferenceLists.map(hostsOf)).toEqual(Array.from({ length: 1024 }, () => NAMES))
+  test('refuses the copied settings on a machine that has not named its own zone', async () => {
+    const output = await on('db2').run(`mv /etc/quorate-zone /run/zone
+      env $(cat /etc/quorate/env) quorate config 2>&1 || echo "status $?"
+      mv /run/zone /etc/quorate-zone`)
+    expect(output).toMatch(/QUORATE_ZONE_FILE.*\nstatus 2\n$/)
   })
 
   test('gives Prometheus one target for each member', async () => {
@@ -138,7 +137,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
       scraped.push(
         /^quorate_build_info\{.*node="(.*?)"/m.exec(await curl(`https://${target}/metrics`, 'prometheus'))?.[1],
       )
-    expect(scraped).toEqual(MEMBERS)
+    expect(scraped).toEqual(NAMES)
   })
 
   test('makes a backup that a scratch node restores', async () => {
@@ -206,9 +205,34 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
   test('has a Prometheus that scrapes every member and loads the alerts', async (ctx) => {
     if (PROMETHEUS === '') ctx.skip('prometheus is not installed')
     const ask = (path: string): Promise<string> => on('db1').run(`curl -s 'http://localhost:9090/api/v1/${path}' || :`)
-    const isScraped = async () => (await ask('query?query=sum(quorate_ready)')).includes(`,"${MEMBERS.length}"]`)
+    const isScraped = async () => (await ask('query?query=sum(quorate_ready)')).includes(`,"${NAMES.length}"]`)
     await until('Prometheus has scraped every member', isScraped, WITHIN_MS, 500)
     expect(await ask('rules')).toContain('"QuorateMemberAway"')
+  })
+
+  test('gives each machine a second process, on the ports that it names', async () => {
+    const { names, commands } = BLOCKS.find(({ heading }) => heading === 'Using every core') ?? expect.fail('no block')
+    for (const name of names) {
+      await on(name).run(commands)
+      started.push(`${name}.p2`)
+      await settled()
+      await on('db1').run('quorate cluster ok-to-stop --wait')
+    }
+    const opened = /^For two processes, open .*/m.exec(PAGE)?.[0].match(/\d+/g) ?? []
+    const listening = (await on('db2').run('ss -Hltn')).match(/(?<=:)\d+/g)
+    expect(new Set(listening)).toEqual(new Set([...opened, '7482']))
+  })
+
+  test('puts no two replicas of a partition on one host, and gives no warning', async () => {
+    const { members, warnings } = await settled()
+    expect(warnings).toEqual([])
+    for (const { name, host } of members) expect(host).toBe(name.split('.')[0])
+    const ring = JSON.parse(await curl('https://db1:7480/v1/ring')) as {
+      members: { name: string }[]
+      preferenceLists: number[][]
+    }
+    const hostsOf = (list: number[]) => list.map((index) => ring.members[index]?.name.split('.')[0] ?? '').sort()
+    expect(ring.preferenceLists.map(hostsOf)).toEqual(Array.from({ length: 1024 }, () => NAMES))
   })
 
   test('loses no strict write and fails no call when all processes of a host are killed', async () => {
