@@ -24,7 +24,13 @@ const WRITERS = 8
 const WRITES = 200
 
 interface Status {
-  readonly members: readonly { name: string; host: string; zone: string; status: string; linkEncrypted: boolean | null }[]
+  readonly members: readonly {
+    name: string
+    host: string
+    zone: string
+    status: string
+    linkEncrypted: boolean | null
+  }[]
   readonly change: object | null
   readonly warnings: readonly string[]
 }
@@ -104,7 +110,9 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     await follow('Start the cluster')
     const { members, warnings } = await settled()
     expect(warnings).toEqual([])
-    expect(members.map(({ name, zone }) => `${name} in ${zone}`).sort()).toEqual(NAMES.map((name) => `${name} in ${name}`))
+    expect(members.map(({ name, zone }) => `${name} in ${zone}`).sort()).toEqual(
+      NAMES.map((name) => `${name} in ${name}`),
+    )
     expect(members.filter(({ linkEncrypted }) => linkEncrypted)).toHaveLength(NAMES.length - 1)
     const path = 'db2:7480/v1/kv/greetings/hello'
     expect(await curl(`https://${path}`, 'app')).toBe('good day')
