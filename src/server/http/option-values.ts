@@ -122,6 +122,22 @@ export const COUNT: OptionType<number> = {
   schema: Type.Integer({ minimum: 0 }),
 }
 
+const RFC_3339 = /^(\d{4}-\d\d-\d\d)[Tt]\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:[Zz]|[+-]\d\d:\d\d)$/
+
+/** Parses to milliseconds since 1970. */
+export const DATE_TIME: OptionType<number> = {
+  wanted: 'an RFC 3339 time such as 2030-01-02T03:04:05Z',
+  parse(text) {
+    const day = RFC_3339.exec(text)?.[1]
+    // `Date` reads February 30 as a day in March.
+    if (day === undefined || !new Date(day).toJSON()?.startsWith(day)) return undefined
+    const ms = Date.parse(text)
+    return Number.isNaN(ms) ? undefined : ms
+  },
+  schema: Type.String(),
+  pattern: RFC_3339,
+}
+
 export const FENCE: OptionType<string> = {
   wanted: 'two times in milliseconds since 1970 and 16 lower-case hex digits, separated by dots',
   parse: (text) => (FENCE_TEXT.test(text) ? text : undefined),

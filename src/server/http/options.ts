@@ -17,6 +17,7 @@ import { BATCH_TAGS_CHARS_MAX } from './limits.ts'
 import {
   BOOLEAN,
   COUNT,
+  DATE_TIME,
   duration,
   FENCE,
   LEVEL,
@@ -74,27 +75,21 @@ const ENTITY_TAGS: OptionType<string> = {
   pattern: /^(?:\*|[\t ,]*(?:W\/)?"[^"]*"[\s\S]*)$/,
 }
 
-/** Other names for the TTL. `expires` is not among them, because signed URLs have a parameter of that name. */
-const EXPIRY_NAMES = [
+const TTL_NAMES = [
   'ttlSeconds',
   'ttlMs',
   'timeToLive',
-  'expiresAt',
-  'expiresAtMs',
   'expiresIn',
-  'expireAt',
   'expire',
   'expiry',
   'expiration',
   'expirationTtl',
   'expireAfter',
-  'deleteAt',
   'deleteAfter',
   'ex',
   'px',
-  'exAt',
-  'pxAt',
 ]
+const EXPIRY_TIME_NAMES = ['expiresAt', 'expiresAtMs', 'expireAt', 'deleteAt', 'exAt', 'pxAt']
 
 export const OPTIONS = {
   r: option(
@@ -134,10 +129,16 @@ export const OPTIONS = {
     'When the client stops waiting, in milliseconds since 1970 on the node’s clock. It shortens the timeout. An operation that would start later is refused with `deadline-passed`, whose `nowMs` is the node’s time.',
   ),
   ttl: option(
-    { header: 'quorate-ttl', parameter: 'ttl', field: 'ttl', synonyms: EXPIRY_NAMES },
+    { header: 'quorate-ttl', parameter: 'ttl', field: 'ttl', synonyms: TTL_NAMES },
     orNoExpiry(duration(1, TTL_SECONDS_MAX * 1000, 'seconds', '500ms, 60s, 5m, 1h or 7d')),
     EXPIRING,
     'Time until the value expires. Default: the bucket’s.',
+  ),
+  expires: option(
+    { header: 'quorate-expires', synonyms: EXPIRY_TIME_NAMES },
+    DATE_TIME,
+    EXPIRING,
+    'Instead of Quorate-TTL: when the value expires, as a read has returned it. A time that has passed on the node’s clock, or is over 100 years ahead, gets `bad-request` with `"invalid": "expiry"`.',
   ),
   context: option(
     { header: 'quorate-context', field: 'context', synonyms: ['causalContext', 'vclock', 'overwrite', 'replace'] },

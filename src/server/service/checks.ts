@@ -146,7 +146,8 @@ export function checkTtl(ttlMs: number | null | undefined): Rejected | null {
 
 export function checkExpiry(expiresAtMs: number, nowMs: number): Rejected | null {
   if (Number.isInteger(expiresAtMs) && expiresAtMs > nowMs && expiresAtMs - nowMs <= TTL_SECONDS_MAX * 1000) return null
-  const detail = `the expiry must be in the future, by at most 100 years (got ${expiresAtMs} ms since 1970; it is now ${Math.floor(nowMs)})`
+  const given = new Date(expiresAtMs).toJSON() ?? `${expiresAtMs} ms since 1970`
+  const detail = `the expiry must be in the future, by at most 100 years (got ${given}; it is now ${new Date(nowMs).toJSON()})`
   return { ...rejected('bad-option', detail), invalid: 'expiry' }
 }
 

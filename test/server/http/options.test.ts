@@ -121,7 +121,8 @@ describe('misspelled names', () => {
     ['x-quorate-meta-owner', 'Quorate-Meta-owner'],
     ['quorate-meta', 'Quorate-Meta-<name>'],
     ['quorate-idempotency-key', 'Idempotency-Key'],
-    ['quorate-expire', 'Quorate-Expires, which has no effect in a request'],
+    ['quorate-expire', 'Quorate-Expires'],
+    ['quorate-versions', 'Quorate-Version, which has no effect in a request'],
   ] as const)('the header %s is refused on every route, naming %s', async ([name, nearest]) => {
     const detail = expect.stringContaining(`nearest valid name is ${nearest}`) as string
     for (const url of [KEY, '/v1/kv/b', '/v1/buckets/b', '/v1/cluster'])

@@ -102,7 +102,8 @@ test.each(WRITES)(
     }
     for (const [name, { header = '', parameter, synonyms = [] }] of Object.entries(OPTIONS)) {
       if (takes('header', header) && !IGNORED_IN_QUERY.includes(name)) {
-        const names = takes('query', parameter) ? synonyms : [name, header, ...synonyms]
+        // Signed URLs have the parameter `Expires`.
+        const names = takes('query', parameter) || name === 'expires' ? synonyms : [name, header, ...synonyms]
         const spellings = names.flatMap((one) =>
           ['', '-', '_', '.', ' '].map((gap) => one.replaceAll(/-|(?=[A-Z])/g, gap)),
         )
@@ -284,18 +285,14 @@ test.each([
   }
 })
 
-test('Quorate-Expires sets no expiry, and passes only among the headers of the response that had it', async () => {
-  const url = '/v1/kv/words/expiring'
-  const put = (headers: Record<string, unknown>) => app.inject({ method: 'PUT', url, headers: headers as never })
-  await put({ 'quorate-ttl': '1h' })
-  const { headers } = await app.inject(url)
-  const expires = { 'quorate-expires': headers['quorate-expires'] }
-  for (const more of [{}, { 'quorate-context': 'latest' }, { 'x-ttl': '5' }])
-    expect((await put({ ...expires, ...more })).body).toContain('the header Quorate-TTL')
-  expect((await put({ ttl: '5' })).body).toContain('the header Quorate-TTL')
-  for (const name of ['quorate-context', 'quorate-receipt'])
-    expect((await put({ ...expires, [name]: headers[name] })).statusCode).toBe(204)
-  expect((await app.inject({ url, headers: expires as never })).statusCode).not.toBe(400)
+test.for([
+  ['ttl', 'Quorate-TTL'],
+  ['x-ttl', 'Quorate-TTL'],
+  ['x-delete-at', 'Quorate-Expires'],
+  ['qourate-expires', 'Quorate-Expires'],
+])('a write with the header %s is told to send %s', async ([name = '', ours]) => {
+  const answer = await app.inject({ method: 'PUT', url: '/v1/kv/words/expiring', headers: { [name]: '5' } })
+  expect(answer.json()).toMatchObject({ code: 'bad-header', detail: expect.stringContaining(ours!) })
 })
 
 test('every route under /v1 names the parameters that it ignores, whatever its status', async () => {

@@ -141,8 +141,8 @@ export interface UpdateOptions extends ValueOptions {
    * The expiry is kept to the millisecond, whatever the client's clock shows. If the key expires before the write, the
    * function runs again without a value. A `touch` between the read and the write is undone, even in an atomic bucket.
    *
-   * Only a batch can carry the time of an expiry, so the write is a batch even with `batch: false`. A value above 8 MiB
-   * has to send a TTL, and its expiry can move by the request's delay and the difference between the clocks.
+   * The client sends the time of an expiry only in a batch, so the write is one even with `batch: false`. A value above
+   * 8 MiB sends a TTL, and its expiry can move by the request's delay and the difference between the clocks.
    */
   readonly keepTtl?: boolean | undefined
   /** Whether the key keeps its metadata, to which `meta` is added. Default: true, unless the call gives `meta`. */

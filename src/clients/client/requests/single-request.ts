@@ -175,7 +175,7 @@ function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): 
   return headers
 }
 
-/** The operation's expiry as a TTL, because a single request has no header for an absolute time. */
+/** The operation's expiry as a TTL, because a node of the last release would ignore `Quorate-Expires`. */
 function ttlMsOf({ ttlMs, expiresAtMs, isExpiryKept }: Operation, endpoint: Channel): number | null | undefined {
   if (expiresAtMs === undefined) return ttlMs
   const nowMs = isExpiryKept === true ? endpoint.clock.after(0) : Date.now()

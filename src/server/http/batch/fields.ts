@@ -13,9 +13,10 @@ import { refusalOfRejected } from '../errors/failures.ts'
 import { DELETES_WHOLE_KEY } from '../guards/narrowing.ts'
 import { keyPath } from '../requests/key-target.ts'
 import { BATCH_TAGS_CHARS_MAX, type HttpLimits } from '../limits.ts'
+import { DATE_TIME } from '../option-values.ts'
 import { type Option, OPTIONS } from '../options.ts'
 import { Refusal } from '../errors/problems.ts'
-import { readPrecondition } from '../requests/request-headers.ts'
+import { type Expiry, readPrecondition } from '../requests/request-headers.ts'
 import { OPERATION_FIELDS } from '../openapi/schemas.ts'
 import { quoted } from '../errors/wording.ts'
 import { badField, type Fields, isExactNumber, isFields } from '../requests/body-fields.ts'
@@ -23,7 +24,7 @@ import { badField, type Fields, isExactNumber, isFields } from '../requests/body
 /** The defaults for each operation, from the batch's headers and query parameters. */
 export interface Defaults {
   readonly request: Omit<KeyRequest, 'bucket' | 'key'>
-  readonly ttlMs: number | null | undefined
+  readonly expiry: Expiry
   readonly idempotencyKey: string | undefined
   /** Whether `idempotencyKey` came under its other name, which a write with a lease token ignores. */
   readonly isKeyRenamed: boolean
@@ -171,9 +172,9 @@ function readCombines(value: unknown): number | undefined {
 
 export function readWriteWithTtl(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): ParsedRequest {
   const request: ParsedRequest = readWrite(fields, defaults, conditions)
-  request.expiresAtMs = readExpiresAt(fields['expiresAt'])
-  if (request.expiresAtMs === undefined) request.ttlMs = readTtl(fields, defaults)
-  else if ((fields['ttl'] ?? null) !== null) throw new Refusal('bad-body', 'send either ttl or expiresAt, not both')
+  const { ttlMs, expiresAtMs } = readOwnExpiry(fields) ?? defaults.expiry
+  request.ttlMs = ttlMs
+  request.expiresAtMs = expiresAtMs
   return request
 }
 
@@ -222,25 +223,19 @@ function requireRoomInHeaders({ bucket, key }: KeyRequest, { contentType, meta }
   throw new Refusal('meta-too-large', detail)
 }
 
-/** Null: no expiry, whatever the bucket's default. */
-function readTtl(fields: Fields, defaults: Defaults): number | null | undefined {
-  const { ttl } = fields
-  return ttl === undefined ? defaults.ttlMs : (readField(OPTIONS.ttl, ttl) ?? null)
+/** An operation that has `ttl` or `expiresAt` inherits neither. A `ttl` of null means no expiry. */
+function readOwnExpiry({ ttl, expiresAt }: Fields): Expiry | undefined {
+  if (expiresAt === undefined || expiresAt === null)
+    return ttl === undefined ? undefined : { ttlMs: readField(OPTIONS.ttl, ttl) ?? null, expiresAtMs: undefined }
+  const expiresAtMs = readExpiresAt(expiresAt)
+  if (ttl === undefined || ttl === null) return { ttlMs: undefined, expiresAtMs }
+  throw new Refusal('bad-body', 'send either ttl or expiresAt, not both')
 }
 
-const DATE_TIME = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/i
-
-function readExpiresAt(value: unknown): number | undefined {
-  if (value === undefined || value === null) return undefined
-  const ms = value instanceof Date ? value.getTime() : typeof value === 'string' ? parseDateTime(value) : value
+function readExpiresAt(value: unknown): number {
+  const ms = value instanceof Date ? value.getTime() : typeof value === 'string' ? DATE_TIME.parse(value) : value
   if (typeof ms === 'number' && Number.isFinite(ms)) return Math.ceil(ms)
-  throw badField('expiresAt', 'an RFC 3339 time such as 2030-01-02T03:04:05Z, or milliseconds since 1970', value)
-}
-
-function parseDateTime(given: string): number {
-  const day = DATE_TIME.exec(given)?.[1]
-  // `Date` reads February 30 as a day in March.
-  return day !== undefined && new Date(day).toJSON()?.startsWith(day) ? Date.parse(given) : Number.NaN
+  throw badField('expiresAt', `${DATE_TIME.wanted}, or milliseconds since 1970`, value)
 }
 
 /** Stores names and values as their headers would: names in lower case, values as the bytes of their UTF-8. */

@@ -60,7 +60,7 @@ function isPlain({ context, precondition, idempotencyKey, leaseToken, contentEnc
   return !isForOneKey && (context === undefined || context === 'latest')
 }
 
-/** Both requests come from one parser, so they have the same fields, apart from `ttlMs`. */
+/** Both requests come from one parser, so they have the same fields. */
 function differOnlyAsItems(first: ParsedRequest, other: ParsedRequest): boolean {
   let name: keyof ParsedRequest
   for (name in other) if (other[name] !== first[name] && !ITEM_FIELDS.has(name)) return false

@@ -15,7 +15,6 @@ const RESPONSE_HEADERS = [
   'Quorate-Siblings',
   'Quorate-Version',
   'Quorate-Revision',
-  'Quorate-Expires',
   'Quorate-Explain',
   'Quorate-Stale',
   'Quorate-Negative',
@@ -74,8 +73,7 @@ export function headerMeantBy(name: string): string | null {
   const [, first = '', rest = ''] = /^(?:x[-_])?([a-z]{5,9})[-_](.{1,200})$/.exec(name) ?? []
   if (first === 'quorate' || (first !== 'quorum' && editDistance(first, 'quorate', 1) > 2)) return null
   if (rest.startsWith('meta-')) return headerTitle(`quorate-${rest}`)
-  const meant = rest === 'expires' ? 'ttl' : letters(rest)
-  return REQUEST_HEADERS.find((ours) => letters(ours) === meant) ?? null
+  return REQUEST_HEADERS.find((ours) => letters(ours) === letters(rest)) ?? null
 }
 
 /** Whether a parameter or header with this name asks for a quorum, at least with some values. */

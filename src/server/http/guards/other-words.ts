@@ -127,8 +127,8 @@ export function refusalOfHeaders(request: FastifyRequest): Refusal | null {
   const { headers } = request.raw
   for (const name in headers) {
     if (harmless.has(name)) continue
-    const word = name === 'quorate-expires' ? 'ttl' : wordsOf(name.replace(/^x[-_](?:riak[-_])?/, ''))
-    const isOurs = name.startsWith('quorate-') && name !== 'quorate-expires'
+    const word = wordsOf(name.replace(/^x[-_](?:riak[-_])?/, ''))
+    const isOurs = name.startsWith('quorate-')
     const isSynonym = SYNONYM_WORDS.has(word) || CONTEXT_NAMES.includes(name)
     if (isOurs || !(isSynonym || mayAskForQuorum(name) || headerMeantBy(name) !== null)) {
       if (harmless.size >= HARMLESS_MAX) harmless.clear()
@@ -155,9 +155,6 @@ function adviceOnHeader(
   const value = String(headers[name])
   if (quorumPlace !== null && asksForQuorum(name, value)) return adviceOnConsistency(name, value, quorumPlace)
   if (CONTEXT_NAMES.includes(name) && !looksLikeContext(value)) return null
-  // A client may send the headers of a response back with a changed value.
-  const isCopied = 'quorate-receipt' in headers || (headers['quorate-context'] ?? 'latest') !== 'latest'
-  if (name === 'quorate-expires' && isCopied) return null
   const form = formMeantBy(formOfOption, word, value)
   return form === undefined ? null : `send ${form} instead`
 }
@@ -199,6 +196,8 @@ function formsOfOptions(names: RouteNames): Map<string, string> {
       if (form !== null) forms.set(word, forms.has(word) ? `${forms.get(word)} or ${form}` : form)
     }
   }
+  // Signed URLs have a parameter of this name.
+  forms.delete('expires')
   return forms
 }
 

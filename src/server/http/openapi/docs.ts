@@ -118,7 +118,7 @@ const ALL = {
     '`?1` on a lease read: the value has expired, and is within the stale window of its bucket.',
   ),
   'Quorate-Negative': word(TRUE, '`?1` on a lease read: a lease holder has reported that the value does not exist.'),
-  'Quorate-Expires': text('When the version expires, in RFC 3339 format.'),
+  'Quorate-Expires': text('When the version expires, in RFC 3339 format. Send it with a write to keep that expiry.'),
   'Quorate-Explain': text(
     'With ?explain=1: each replica’s response, as an RFC 9651 list of at most 4 KiB. A 503 `quorum-not-met` gives the same states. ' +
       '`unreachable` and `not-asked` mean that nothing was sent, because the replica had no link, or too few others had one. ' +

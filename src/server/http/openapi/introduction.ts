@@ -25,7 +25,7 @@ const MISREAD = [
 const REQUEST_RULES = [
   'An option has no effect on requests that it does not apply to. Quorum levels, booleans and units are case-insensitive, and this document gives only one spelling of each.',
   'Raw bytes outside ASCII in a URL get 400. Bucket names that end in NUL, `gen:` and a number are reserved.',
-  'Response headers that a client sends back are ignored, and so are unknown query parameters. Under `/v1`, the response header `Ignored-Parameters` lists the first eight of those, each percent-encoded and cut at 128 bytes. It leaves out what clients and proxies add: names that begin with `_`, `x-` or `utm_`, and ids of requests and traces, such as `requestId` and `traceparent`.',
+  'Response headers that a client sends back are ignored unless they are options too, and so are unknown query parameters. Under `/v1`, the response header `Ignored-Parameters` lists the first eight of those, each percent-encoded and cut at 128 bytes. It leaves out what clients and proxies add: names that begin with `_`, `x-` or `utm_`, and ids of requests and traces, such as `requestId` and `traceparent`.',
   'A request that could be misread gets 400, which says what to send instead. That is a request with:',
   bulleted(MISREAD),
   '`X-Idempotency-Key` is another name of `Idempotency-Key`, which wins if both are sent. It is ignored where `Idempotency-Key` would get 400: if it is malformed or too long, or beside a lease token.',

@@ -20,6 +20,7 @@ const WRITES = [
 
 const RETRIES = [
   'An idempotency key that is reused with another value, content type, metadata or amount gets 422 `idempotency-mismatch`.',
+  'A retry may have another expiry. Outside atomic buckets, one whose `Quorate-Expires` has passed gets 400 even if an earlier attempt was applied; repeat it with `Quorate-TTL: 1ms`.',
   'An atomic retry gets its result even if its expiry has passed. A first attempt can get `retry-too-old` too, if nodes have delayed it for over a second, resent it or were paused.',
   'If the attempts of an increment reach two sides of a network partition, only one counts when the sides meet, unless either has forgotten its own. An add to a set or map that is retried on the other side counts as a concurrent add.',
 ]

@@ -6,7 +6,7 @@ import type { FastifyRequest } from 'fastify'
 import type { Precondition } from '../../../dynamo/coordinator/operations.ts'
 import type { Level } from '../../../core/membership/bucket-settings.ts'
 import { TTL_SECONDS_MAX } from '../../service/limits.ts'
-import type { FeedRequest, KeyRequest } from '../../service/requests.ts'
+import type { FeedRequest, KeyRequest, PutRequest } from '../../service/requests.ts'
 import { isShard, SHARD_WANTED } from '../../service/watchers.ts'
 import { traceOf } from '../../../support/telemetry/trace-context.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from '../entity-tags.ts'
@@ -82,6 +82,17 @@ export function readCommonOptions({ principal, raw, query }: OptionSource): Omit
     expectConflict: readOption(OPTIONS.expectConflict, headers),
     context: readOption(OPTIONS.context, headers),
   }
+}
+
+/** At most one field is defined. With neither, the bucket's default applies. */
+export type Expiry = Required<Pick<PutRequest, 'ttlMs' | 'expiresAtMs'>>
+
+export function readExpiry({ raw: { headers }, query }: OptionSource): Expiry {
+  const ttlMs = readOption(OPTIONS.ttl, headers, query)
+  const expiresAtMs = readOption(OPTIONS.expires, headers)
+  if (ttlMs === undefined || expiresAtMs === undefined) return { ttlMs, expiresAtMs }
+  const detail = 'the request has both a TTL and Quorate-Expires; send only one of them'
+  throw new Refusal('bad-header', detail, { fields: { header: OPTIONS.expires.header } })
 }
 
 /** Adds the time that a retry waited on this node to its age, since its key may have forgotten the write meanwhile. */

@@ -28,7 +28,14 @@ import { OPTIONS } from '../options.ts'
 import { type Problem, Refusal } from '../errors/problems.ts'
 import { deleteQueryCheck } from '../guards/narrowing.ts'
 import { refuseOtherN } from '../guards/replication-factor.ts'
-import { ageRetry, type OptionQuery, readCommonOptions, readMeta, readOption } from '../requests/request-headers.ts'
+import {
+  ageRetry,
+  type OptionQuery,
+  readCommonOptions,
+  readExpiry,
+  readMeta,
+  readOption,
+} from '../requests/request-headers.ts'
 import type { RequestSchema } from '../errors/schema-mismatch.ts'
 import { compileValidator } from '../requests/validation.ts'
 import { BATCH_SCHEMA } from './batch-docs.ts'
@@ -245,7 +252,7 @@ export function readDefaults(request: FastifyRequest<BatchRoute>, limits: Defaul
   const { headers } = request.raw
   return {
     request: readCommonOptions(request),
-    ttlMs: readOption(OPTIONS.ttl, headers, query),
+    expiry: readExpiry(request),
     idempotencyKey: readOption(OPTIONS.idempotencyKey, headers),
     isKeyRenamed: hasRenamedKey(headers),
     retryAgeMs: readOption(OPTIONS.retryAge, headers),

@@ -55,6 +55,7 @@ import {
   ageRetry,
   prefersRepresentation,
   readCommonOptions,
+  readExpiry,
   readMeta,
   readOption,
   readPrecondition,
@@ -273,27 +274,34 @@ function parseRetriable(request: HttpKeyRequest): ParsedRequest {
   return parsed
 }
 
-function parseIncrement(request: HttpKeyRequest): IncrementRequest {
+function parseExpiring(request: HttpKeyRequest): ParsedRequest {
   const parsed = parseRetriable(request)
-  parsed.ttlMs = readOption(OPTIONS.ttl, request.raw.headers, request.query)
+  const { ttlMs, expiresAtMs } = readExpiry(request)
+  parsed.ttlMs = ttlMs
+  parsed.expiresAtMs = expiresAtMs
+  return parsed
+}
+
+function parseIncrement(request: HttpKeyRequest): IncrementRequest {
+  const parsed = parseExpiring(request)
   const body = Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY
   return Object.assign(parsed, { by: readIncrement(body, request.query.by) })
 }
 
 function parseUpdate(request: HttpKeyRequest): UnparsedUpdate {
-  const parsed = parseRetriable(request)
-  parsed.ttlMs = readOption(OPTIONS.ttl, request.raw.headers, request.query)
+  const parsed = parseExpiring(request)
   return Object.assign(parsed, { body: Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY })
 }
 
 function parseTouch(request: HttpKeyRequest): TouchRequest {
-  const parsed = parseRetriable(request)
-  const ttlMs = readOption(OPTIONS.ttl, request.raw.headers, request.query)
-  if (ttlMs === undefined)
-    throw new Refusal('bad-header', 'a touch needs Quorate-TTL or ?ttl=: a duration, or `none` to remove the expiry')
+  const parsed = parseExpiring(request)
+  if (parsed.ttlMs === undefined && parsed.expiresAtMs === undefined) {
+    const detail = 'a touch needs Quorate-TTL or ?ttl= (a duration, or `none` to remove the expiry), or Quorate-Expires'
+    throw new Refusal('bad-header', detail)
+  }
   if (Buffer.isBuffer(request.body) && request.body.length > 0)
     throw new Refusal('bad-body', 'a touch takes no body; to change the value, PUT it with Quorate-TTL')
-  return { ...parsed, ttlMs }
+  return parsed
 }
 
 function parsePut(request: HttpKeyRequest): PutRequest {
@@ -303,8 +311,7 @@ function parsePut(request: HttpKeyRequest): PutRequest {
     meta: readMeta(headers),
     bytes: Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY,
   }
-  const parsed = parseRetriable(request)
-  parsed.ttlMs = readOption(OPTIONS.ttl, headers, request.query)
+  const parsed = parseExpiring(request)
   parsed.contentEncoding = headers['content-encoding']
   parsed.returnRepresentation = prefersRepresentation(headers)
   return Object.assign(parsed, { content })
