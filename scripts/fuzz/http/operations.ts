@@ -3,6 +3,7 @@
 // supported.
 
 import fc from 'fast-check'
+import { withoutReferences } from '../../harness/openapi.ts'
 import { fieldText } from '../harnesses/context-harnesses.ts'
 import { type Asked, oddText } from './requests.ts'
 
@@ -39,7 +40,7 @@ export interface Operation extends Described {
 
 export async function operationsOf(port: number): Promise<readonly Operation[]> {
   const answer = await fetch(`http://127.0.0.1:${port}/openapi.json`)
-  const { paths } = (await answer.json()) as { paths: Readonly<Record<string, Readonly<Record<string, Described>>>> }
+  const { paths } = withoutReferences<{ paths: Record<string, Record<string, Described>> }>(await answer.text())
   return Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, described]) => ({ ...described, method: method.toUpperCase(), path })),
   )

@@ -49,6 +49,15 @@ test('an allowed page may read results', async () => {
   expect(await ask('POST /v1/transactions/a', {}, { ops: [{ op: 'get', key: 'k' }] })).toEqual(shared(200))
 })
 
+test('an allowed page may send an expiry', async () => {
+  const { cors } = await ask('OPTIONS /v1/kv/b/k', {
+    ...PREFLIGHT,
+    'access-control-request-headers': 'quorate-expires',
+  })
+  expect(cors).toHaveProperty('access-control-allow-headers', 'quorate-expires')
+  expect(await ask('PUT /v1/kv/b/expiring', { 'quorate-expires': '2100-01-01T00:00:00Z' }, {})).toEqual(shared(201))
+})
+
 test('an allowed page may read errors, also those of the router and of overload', async () => {
   expect(await ask('GET /v1/kv/b/absent')).toEqual(shared(404))
   expect(await ask('GET /v1/kv/b/k?r=0')).toEqual(shared(400))

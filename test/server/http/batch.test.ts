@@ -4,6 +4,7 @@ import type { FastifyInstance } from 'fastify'
 import { Packr } from 'msgpackr'
 import { Compile } from 'typebox/compile'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { withoutReferences } from '../../../scripts/harness/openapi.ts'
 import { QuorateError } from '../../../src/errors.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { AccessControl } from '../../../src/server/service/access-control.ts'
@@ -211,7 +212,7 @@ describe('results', () => {
     const results = await batch(ops)
     type Schema = { properties: { results: { items: { properties: object } } } }
     type Route = { post: { responses: Record<number, { content: Record<string, { schema: Schema }> }> } }
-    const { paths } = (await app.inject('/openapi.json')).json<{ paths: Record<string, Route> }>()
+    const { paths } = withoutReferences<{ paths: Record<string, Route> }>((await app.inject('/openapi.json')).body)
     const schema = paths['/v1/batch']?.post.responses[200]?.content['application/json']?.schema as Schema
     expect([...Compile(schema as object).Errors({ results })]).toEqual([])
     const documented = Object.keys(schema.properties.results.items.properties)

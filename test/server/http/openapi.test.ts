@@ -4,6 +4,7 @@
 import { Compile } from 'typebox/compile'
 import { Value } from 'typebox/value'
 import { afterAll, describe, expect, test } from 'vitest'
+import { withoutReferences } from '../../../scripts/harness/openapi.ts'
 import { CONFLICT_MODES } from '../../../src/core/causality/merge-policy.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { HEADER_NAMES } from '../../../src/server/http/options.ts'
@@ -35,10 +36,12 @@ const [node, , third] = await startCluster({}, afterAll)
 const app = await buildHttpApp({ node, logger: null })
 afterAll(async () => await app.close())
 
+let document: Document | undefined
+
 async function openApi(): Promise<Document> {
   const answer = await app.inject({ method: 'GET', url: '/openapi.json' })
   expect(answer.headers['content-type']).toBe('application/json')
-  return answer.json<Document>()
+  return (document ??= withoutReferences<Document>(answer.body))
 }
 
 test('every code of the table is documented under its status, and no other', async () => {
@@ -47,7 +50,7 @@ test('every code of the table is documented under its status, and no other', asy
   for (const operations of Object.values(paths)) {
     for (const { responses } of Object.values(operations)) {
       for (const [status, response] of Object.entries(responses)) {
-        if (Number(status) < 400) continue
+        if (status === 'default' || Number(status) < 400) continue
         expect(Object.keys(response.content ?? {})).toEqual(['application/problem+json'])
         for (const [, code] of response.description.matchAll(/`([a-z-]+)`:/g)) {
           documented.set(String(code), (documented.get(String(code)) ?? new Set()).add(Number(status)))
@@ -127,6 +130,20 @@ test('every route and request header is documented', async () => {
   expect(paths['/v1/kv/{bucket}/{key}']?.['get']?.responses['200']?.headers).toMatchObject({
     'Quorate-Receipt': { schema: { type: 'string' } },
   })
+})
+
+test('every JSON body refers to a schema by name, and every name is in use', async () => {
+  const { body } = await app.inject('/openapi.json')
+  const { paths, components } = JSON.parse(body) as Document
+  for (const { operationId, requestBody, responses } of Object.values(paths).flatMap((item) => Object.values(item))) {
+    for (const { content = {} } of [requestBody ?? {}, ...Object.values(responses)] as { content?: object }[])
+      for (const [type, { schema }] of Object.entries(content))
+        if (/[/+]json$/.test(type))
+          expect(schema, `${operationId} needs a name in schema-names.ts`).toEqual({ $ref: expect.any(String) })
+  }
+  const used = new Set(body.match(/(?<="#\/components\/schemas\/)[^"]+/g))
+  expect(used).toEqual(new Set(Object.keys(components.schemas)))
+  for (const name of used) expect(name).toMatch(/^[A-Z][A-Za-z]+$/)
 })
 
 test('every route declares the permission that it requires', async () => {

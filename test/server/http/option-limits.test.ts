@@ -3,6 +3,7 @@
 
 import { Value } from 'typebox/value'
 import { afterAll, describe, expect, test } from 'vitest'
+import { withoutReferences } from '../../../scripts/harness/openapi.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { HTTP_LIMITS } from '../../../src/server/http/limits.ts'
 import { type Option, OPTIONS } from '../../../src/server/http/options.ts'
@@ -32,7 +33,9 @@ for (const [name, payload] of Object.entries({
 }))
   await app.inject({ method: 'PUT', url: `/v1/buckets/${name}`, payload })
 
-const { paths } = (await app.inject('/openapi.json')).json<{ paths: Record<string, Record<string, Documented>> }>()
+const { paths } = withoutReferences<{ paths: Record<string, Record<string, Documented>> }>(
+  (await app.inject('/openapi.json')).body,
+)
 const documented = (id: string) =>
   Object.values(paths)
     .flatMap((path) => Object.values(path))

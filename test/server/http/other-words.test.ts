@@ -1,6 +1,7 @@
 // An option in other words, as a parameter or a header, is honoured or refused. Any other parameter is named as ignored.
 
 import { afterAll, expect, test } from 'vitest'
+import { withoutReferences } from '../../../scripts/harness/openapi.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { OPTIONS } from '../../../src/server/http/options.ts'
 import { narrowedContexts } from '../../../src/support/narrowed-context.ts'
@@ -21,7 +22,9 @@ const [node] = await startCluster({}, afterAll)
 const app = await buildHttpApp({ node, logger: null })
 afterAll(async () => await app.close())
 
-const { paths } = (await app.inject('/openapi.json')).json<{ paths: Record<string, Record<string, Operation>> }>()
+const { paths } = withoutReferences<{ paths: Record<string, Record<string, Operation>> }>(
+  (await app.inject('/openapi.json')).body,
+)
 
 function fieldsOf({ properties = {}, items, anyOf = [] }: Schema): string[] {
   const nested = [...Object.values(properties), ...anyOf, ...(items ? [items] : [])]

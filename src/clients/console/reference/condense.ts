@@ -40,7 +40,7 @@ const FOLDED =
   /^(?:trace(?:parent|state)|expect-cluster|x-idempotency-key|relaxLimits|content-encoding|if-(?:range|\w+-since)|quorate-(?:deadline|expires|retry-age|hedge-generation|fence|expect-conflict|meta-\*))$/
 
 export function condensed(complete: Operation): Operation {
-  const operation = JSON.parse(JSON.stringify(complete), withWordsJoined) as Operation
+  const operation = withEnumerations(complete)
   const parameters = withoutQueryAliases(operation.parameters ?? []).sort((a, b) => rankOf(a) - rankOf(b))
   const rare = parameters.filter(({ name }) => FOLDED.test(name))
   const rows = rare.map((one): Row => [`\`${one.name}\` (${one.in})`, textOf(one)])
@@ -52,7 +52,11 @@ export function condensed(complete: Operation): Operation {
   }
 }
 
-/** A reviver that makes one enumeration of the words in a union, which would read `string | string | string`. */
+/** Makes one enumeration of the words in each union, which would read `string | string | string`. */
+export function withEnumerations<Part extends object>(part: Part): Part {
+  return JSON.parse(JSON.stringify(part), withWordsJoined) as Part
+}
+
 function withWordsJoined(_name: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || !('anyOf' in value)) return value
   const { anyOf = [], ...rest } = value as Schema

@@ -1,7 +1,7 @@
 // Starts Swagger UI on the node's own OpenAPI document, in the console's theme.
 
 import { followTheme } from '../shell/theme.ts'
-import { condensed, type Operation } from './condense.ts'
+import { condensed, type Operation, withEnumerations } from './condense.ts'
 
 declare const SwaggerUIBundle: (options: object) => unknown
 
@@ -9,6 +9,7 @@ followTheme((isDark) => document.documentElement.classList.toggle('dark-mode', i
 
 interface Document {
   servers: readonly object[]
+  components: object
   readonly paths: Readonly<Record<string, Record<string, Operation>>>
 }
 
@@ -23,6 +24,7 @@ async function start(): Promise<void> {
   if (value) value.content = { 'text/plain': { schema: { type: 'string' }, example: 'good day' }, ...value.content }
   for (const methods of Object.values(spec.paths))
     for (const [method, operation] of Object.entries(methods)) methods[method] = condensed(operation)
+  spec.components = withEnumerations(spec.components)
   SwaggerUIBundle({
     dom_id: '#reference',
     spec,

@@ -17,6 +17,8 @@ const EXAMPLES: Readonly<Record<string, object>> = {
     ],
   },
   readChanges: { cursor: 'now' },
+  takeSnapshot: { buckets: ['accounts'] },
+  raiseRevisionFloor: { floor: 1_841_486_210_048_001 },
   putBucket: { conflict: 'lww' },
   planMembers: { join: [{ name: 'node-9' }] },
   leaveCluster: { name: 'the-name-of-this-node' },

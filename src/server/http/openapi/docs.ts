@@ -3,6 +3,7 @@
 
 import type { TSchema } from 'typebox'
 import { PROBLEM_TYPE, PROBLEMS, type ProblemCode } from '../errors/problems.ts'
+import { ProblemJson } from './schemas.ts'
 
 export interface ResponseDoc {
   readonly description: string
@@ -24,7 +25,7 @@ export function problemDocs(...codes: readonly ProblemCode[]): Record<number, Re
     docs[status] = {
       description: group.map((code) => `\`${code}\`: ${PROBLEMS[code].title}.`).join(' '),
       ...(PROBLEM_HEADERS[status] && { headers: headerDocs(...PROBLEM_HEADERS[status]) }),
-      content: { [PROBLEM_TYPE]: { schema: { $ref: 'Problem#' } } },
+      content: { [PROBLEM_TYPE]: { schema: ProblemJson } },
     }
   }
   return docs

@@ -19,7 +19,7 @@ const MISREAD = [
   '`?sibling=` or `Content-Range` on a write;',
   'a parameter that belongs in the body, such as `?force=true`;',
   'on a write, a condition, context, expiry, lease token or idempotency key in a form that the route does not take, such as `?ifMatch=`, `?EX=60` or the header `Context: latest`;',
-  'any unknown parameter, or a body that the route does not take, if it deletes something or changes the members. That includes a batch or a transaction with a delete. What clients and proxies add passes, and so do the bodies `{}` and `null`.',
+  'any unknown parameter, or a body that the route does not take, if it deletes something or changes the members, because either may ask for only a part or a trial. That includes a batch or a transaction with a delete. What clients and proxies add passes, and so do the bodies `{}` and `null`.',
 ]
 
 const REQUEST_RULES = [
@@ -29,6 +29,7 @@ const REQUEST_RULES = [
   'A request that could be misread gets 400, which says what to send instead. That is a request with:',
   bulleted(MISREAD),
   '`X-Idempotency-Key` is another name of `Idempotency-Key`, which wins if both are sent. It is ignored where `Idempotency-Key` would get 400: if it is malformed or too long, or beside a lease token.',
+  'For a page of an allowed origin, a browser sends a preflight for each new URL, and remembers it for up to two hours, so a batch saves preflights. A request that the node cannot parse, such as one with oversized headers, looks like a network error to the page.',
   'The bucket, cluster and `dev` routes read a body as JSON if it has a JSON type, the form type that `curl -d` sends, or no type.',
   'Responses under `/v1` carry `Cache-Control: no-store`. A request on a key that is refused before any replica is asked has a receipt with `required=0, replied=0`.',
   'Some responses have no `Quorate-Context`, because a write with it would overwrite values that the client has not seen. They are 400, 412, the 404 for an unknown `?sibling=`, and a 304 that was caused by a date or by `*`.',

@@ -7,7 +7,7 @@ import { addBodyExamples } from './body-examples.ts'
 import { introduction } from './introduction.ts'
 import { addRareCases } from './rare-cases.ts'
 import { withParameterTypes } from '../parameters.ts'
-import { ProblemJson } from './schemas.ts'
+import { NAMED_SCHEMAS, referencingNames } from './schema-names.ts'
 import { validatingFastify } from '../requests/validation.ts'
 
 const SECURITY_SCHEMES: Readonly<Record<string, { type: 'http'; scheme: string; description: string }>> = {
@@ -52,14 +52,12 @@ async function describe(routes: readonly RouteOptions[], version: string): Promi
       putPathParametersFirst(document.openapiObject.paths ?? {})
       return document.openapiObject
     },
-    refResolver: {
-      buildLocalReference: (json, _base, _fragment, i) =>
-        typeof json['$id'] === 'string' ? json['$id'] : `schema-${i}`,
-    },
+    refResolver: { buildLocalReference: ({ $id }) => $id as string },
   })
-  app.addSchema(ProblemJson)
+  const withReferences = referencingNames()
+  for (const [$id, schema] of Object.entries(NAMED_SCHEMAS)) app.addSchema({ $id, ...withReferences(schema) })
   for (const { method, url, schema = {}, config = {}, handler } of routes)
-    app.route({ method, url, schema: withParameterTypes(schema), config, handler })
+    app.route({ method, url, schema: withReferences(withParameterTypes(schema)), config, handler })
   await app.ready()
   return Buffer.from(`${JSON.stringify(app.swagger())}\n`)
 }

@@ -13,6 +13,13 @@ const READS = [
   'Prefer entity tags to dates in conditions. In a `siblings` bucket a past date must be the value’s own `Last-Modified`, and a counter, set or map counts as changed since any past date.',
 ]
 
+const CLOCKS = [
+  'With `explain`, `Quorate-Clock` shows what the context covers. `node-0:2` is the first two writes that node-0 coordinated in the key’s partition, and `node-0:1-3+7-7` only its writes 1 to 3, and 7.',
+  '`node-0#2:1` is the first write under node-0’s second identity, or actor, as after a restart. `0000188a8784b749:1` is the first write of an actor whose name no reachable member knows.',
+  '`retired@3:all` is all writes of the old actors that were retired up to epoch 3.',
+  'A version has a dot instead of a clock: `node-1:1` there names only that one write. It is `dot` in a list of siblings, and `Quorate-Dot` beside `Quorate-Version`. `Quorate-Clock` and `Quorate-Dot` are only for display.',
+]
+
 const WRITES = [
   'Limits apply to the bytes as sent. Only the PUT of a value may have a `Content-Encoding`, with up to four known codings. Anything else gets 415.',
   'A write ignores `If-Modified-Since`, and refuses `If-Unmodified-Since` unless it also has `If-Match`. With both `If-Match` and `If-None-Match`, it always fails.',
@@ -215,7 +222,7 @@ const RETRYING: Sections = { Retries: RETRIES, 'What idempotency keys cost': REM
 const DROPPING: Sections = { [RARE]: DROPS, 'With members absent': ABSENT_MEMBERS }
 
 const BY_OPERATION: Readonly<Record<string, Sections>> = {
-  getKey: { [RARE]: READS, 'With a lease': LEASE_READS, 'In a cache': CACHE_READS },
+  getKey: { [RARE]: READS, 'Vector clocks': CLOCKS, 'With a lease': LEASE_READS, 'In a cache': CACHE_READS },
   putKey: {
     [RARE]: WRITES,
     ...RETRYING,

@@ -108,7 +108,11 @@ export const BucketJson = only({
       'When values move from memory to disk: `auto` (the default, which is not shown) when the node would otherwise soon refuse writes, `disk` soon after they are written, `memory` never. Applies to durable `siblings` and `lww` buckets without eviction.',
     ),
   ),
-  ordered: optional(flag('Whether keys can be listed in byte order and by range. Shown only if it is true.')),
+  ordered: optional(
+    flag(
+      'Whether keys can be listed in byte order and by range. Overwriting a value does not touch the index. Shown only if it is true.',
+    ),
+  ),
   changesSeconds: optional(
     Type.Number({
       minimum: 0,
@@ -154,6 +158,8 @@ export const BucketsJson = Type.Object({
   partial: optional(flag('With `salvage`: whether some partition has no complete replica within reach.')),
 })
 
+export const BucketHintsJson = Type.Object({ hintsPending: flag() })
+
 const salvage = flagParameter(
   '`true` needs no quorum, and returns what the reachable replicas hold, which may be stale or never committed.',
 )
@@ -177,6 +183,10 @@ export const UPDATE_FIELDS = {
   set: optional(Type.Record(text(), Type.Unknown(), { description: 'In a `map` bucket: the fields to set.' })),
   remove: optional(texts('The elements or fields to remove.')),
 }
+
+export const CollectionJson = Type.Union([texts(), Type.Record(text(), Type.Unknown())], {
+  description: 'A set as a sorted array, or a map as an object.',
+})
 
 const numberOrText = (description: string): TSchema => optional(Type.Union([number(), text()], { description }))
 
@@ -244,7 +254,12 @@ export const ChangesBody = only({
 
 export const ListQuery = Type.Object({
   prefix,
-  order: optional(oneOf(['asc', 'desc'], 'Lists keys in byte order. With `start` or `end`, the default is `asc`.')),
+  order: optional(
+    oneOf(
+      ['asc', 'desc'],
+      'Lists keys in byte order, from which JavaScript’s `<` differs beyond U+FFFF. With `start` or `end`, the default is `asc`.',
+    ),
+  ),
   start: optional(text('Only this key and greater ones, whatever the order.')),
   end: optional(text('Only keys that are less than this one, whatever the order. Empty means no bound.')),
   limit: optional(
@@ -308,13 +323,13 @@ const ITEM_FIELDS = {
   siblings: listOf(SiblingJson),
 }
 
+export const ItemJson = Type.Object(ITEM_FIELDS)
+export const ChangedKeyJson = Type.Object({ ...ITEM_FIELDS, context: orNull(text(), 'Null if it would exceed 4 KiB.') })
+export const DeletedKeyJson = Type.Object({ key: text(), deleted: Type.Literal(true) })
+export const ChangeJson = Type.Union([ChangedKeyJson, DeletedKeyJson])
+
 export const ChangesJson = Type.Object({
-  changes: listOf(
-    Type.Union([
-      Type.Object({ ...ITEM_FIELDS, context: orNull(text(), 'Null if it would exceed 4 KiB.') }),
-      Type.Object({ key: text(), deleted: Type.Literal(true) }),
-    ]),
-  ),
+  changes: listOf(ChangeJson),
   lost: optional(listOf(text('With `skipLost`: a changed key whose value is lost.'))),
   cursor: text('Where the next request goes on. Keep it even if there are no changes.'),
   more: flag('False if the consumer has caught up.'),
@@ -328,8 +343,8 @@ export const PageJson = Type.Object({
   partial: optional(flag('With `salvage`: whether the page covers a partition of which no complete replica answered.')),
   snapshot: optional(flag('The page comes from a snapshot.')),
   items: optional(
-    rows(
-      ITEM_FIELDS,
+    listOf(
+      ItemJson,
       `With \`values\`: one item for each of \`keys\`. The page ends before the item that would take it beyond ${PAGE_BYTES_MAX} bytes, but always holds the first.`,
     ),
   ),
@@ -364,9 +379,10 @@ export const ProblemJson = Type.Object(
     detail: text(),
     code: Type.Unsafe<string>({ type: 'string', enum: Object.keys(PROBLEMS) }),
     index: optional(integer('In a transaction: the position of the operation that failed, counted from 0.')),
+    invalid: optional(text('Of `bad-request`: `expiry` if the expiry has passed or is too far ahead.')),
     cause: optional(text('Of `cursor-expired`: `too-old`, `lost-keys`, `rollback`, `cleared` or `unknown`.')),
   },
-  { $id: 'Problem', additionalProperties: true, description: 'RFC 9457 problem details.' },
+  { additionalProperties: true, description: 'RFC 9457 problem details.' },
 )
 
 export const FreeJson = Type.Object({}, { additionalProperties: true })

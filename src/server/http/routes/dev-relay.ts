@@ -33,7 +33,7 @@ const RETURNED_HEADERS = [
 ]
 
 const level = optional(Type.Union([Type.Integer({ minimum: 1, maximum: 15 }), Type.Enum(['one', 'quorum', 'all'])]))
-const RelayJson = only({
+export const RelayJson = only({
   method: Type.Enum(['GET', 'PUT', 'DELETE']),
   bucket: Type.String({ minLength: 1, maxLength: 255 }),
   key: Type.String({ minLength: 1, maxLength: 1024 }),
@@ -46,7 +46,7 @@ const RelayJson = only({
   sloppy: optional(flag()),
   replica: optional(flag('Sends a GET or DELETE to `/v1/dev/replica`, for the member’s own copy of the key.')),
 })
-const RelayedJson = Type.Object({
+export const RelayedJson = Type.Object({
   status: integer(),
   headers: Type.Object({}, { additionalProperties: text(), description: `Only ${RETURNED_HEADERS.join(', ')}.` }),
   text: text('The body, decoded as UTF-8.'),

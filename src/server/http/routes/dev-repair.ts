@@ -12,14 +12,14 @@ import { DevForwarding, FORWARDING_HEADERS } from './dev-forwarding.ts'
 
 const PATH = '/v1/dev/repair'
 
-const SwitchesJson = only(
+export const SwitchesJson = only(
   {
     handoff: optional(flag('False pauses the delivery of hints. Hints are still stored.')),
     antiEntropy: optional(flag('False pauses the regular syncs between replicas.')),
   },
   { description: 'Sets both switches. A repair that is omitted runs.' },
 )
-const SwitchesSetJson = Type.Object({
+export const SwitchesSetJson = Type.Object({
   handoff: flag(),
   antiEntropy: flag(),
   unreached: texts('The members that did not confirm the change.'),

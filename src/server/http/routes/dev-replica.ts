@@ -20,7 +20,7 @@ const PATH = '/v1/dev/replica'
 const WARNING =
   'known exception E16 applies until anti-entropy has repaired the key: a read may miss its value, and a write may discard it'
 
-const LostJson = Type.Object({
+export const LostJson = Type.Object({
   node: text('The node that has lost its copy.'),
   lost: texts('The versions that it had.'),
   warning: text('What can go wrong until the key is repaired.'),

@@ -37,7 +37,7 @@ const PrefixQuery = Type.Object({
   ...schemasOf('delete-prefix', 'parameter'),
 })
 
-const DeletedJson = Type.Object({
+export const DeletedJson = Type.Object({
   deleted: count('The keys that this page has deleted, or with `dryRun` would delete.'),
   cursor: orNull(text('Null at the end. Until then a page may be short, even empty.')),
   hintsPending: optional(flag('True on the last page if writes were waiting as hints, so keys may come back.')),

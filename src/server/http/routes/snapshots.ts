@@ -14,17 +14,14 @@ import { problemOfNoSnapshot, problemOfOtherMode, problemOfSnapshot } from '../e
 
 export const SNAPSHOTS_PATH = '/v1/snapshots'
 
-const TakeJson = only(
-  {
-    buckets: Type.Array(text(), {
-      minItems: 1,
-      maxItems: SNAPSHOT_BUCKETS_MAX,
-      description: 'The names of atomic buckets.',
-    }),
-  },
-  { examples: [{ buckets: ['accounts'] }] },
-)
-const SnapshotJson = Type.Object({
+export const TakeJson = only({
+  buckets: Type.Array(text(), {
+    minItems: 1,
+    maxItems: SNAPSHOT_BUCKETS_MAX,
+    description: 'The names of atomic buckets.',
+  }),
+})
+export const SnapshotJson = Type.Object({
   id: text('For the parameter `snapshot` of a listing, on any node.'),
   takenAt: Type.String({ format: 'date-time' }),
 })
