@@ -54,7 +54,7 @@ describe.for([
   /** Returns the response, or the result of a batch's operation. */
   async function write(key: string, headers: Headers): Promise<{ status: number }> {
     const { statusCode, body } = await WRITES[name](bucket, `${name}-${key}`, headers)
-    const json = body === '' ? {} : JSON.parse(body)
+    const json = JSON.parse(body || '{}') as { results?: { status: number }[] }
     return json.results?.[0] ?? { ...json, status: statusCode }
   }
   const storedExpiry = (key: string) => expiryOf(`${bucket}/${name}-${key}`)
@@ -68,7 +68,7 @@ describe.for([
 
   test('refuses a time that has passed or is too far ahead, and one beside a TTL', async () => {
     for (const ms of [-1000, 0, TTL_SECONDS_MAX * 1000 + 1]) {
-      const refusal = { status: 400, invalid: 'expiry', detail: expect.stringContaining(after(ms)) }
+      const refusal = { status: 400, invalid: 'expiry', detail: expect.stringContaining(after(ms)) as string }
       expect(await write('refused', expiring(after(ms)))).toMatchObject(refusal)
     }
     for (const ttl of ['1h', 'none']) {
@@ -120,7 +120,7 @@ test.for([
   '2031-01-01T25:00:00Z',
   'Wed, 01 Jan 2031 00:00:00 GMT',
 ])('"%s" is refused as a time', async (time) => {
-  const detail = expect.stringContaining('quorate-expires must be an RFC 3339 time')
+  const detail = expect.stringContaining('quorate-expires must be an RFC 3339 time') as string
   expect((await put('lww/malformed', expiring(time))).json()).toMatchObject({ code: 'bad-header', detail })
 })
 

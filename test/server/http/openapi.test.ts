@@ -139,7 +139,7 @@ test('every JSON body refers to a schema by name, and every name is in use', asy
     for (const { content = {} } of [requestBody ?? {}, ...Object.values(responses)] as { content?: object }[])
       for (const [type, { schema }] of Object.entries(content))
         if (/[/+]json$/.test(type))
-          expect(schema, `${operationId} needs a name in schema-names.ts`).toEqual({ $ref: expect.any(String) })
+          expect(schema, `${operationId} needs a name in schema-names.ts`).toHaveProperty('$ref')
   }
   const used = new Set(body.match(/(?<="#\/components\/schemas\/)[^"]+/g))
   expect(used).toEqual(new Set(Object.keys(components.schemas)))

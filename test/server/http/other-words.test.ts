@@ -295,7 +295,7 @@ test.for([
   ['qourate-expires', 'Quorate-Expires'],
 ])('a write with the header %s is told to send %s', async ([name = '', ours]) => {
   const answer = await app.inject({ method: 'PUT', url: '/v1/kv/words/expiring', headers: { [name]: '5' } })
-  expect(answer.json()).toMatchObject({ code: 'bad-header', detail: expect.stringContaining(ours!) })
+  expect(answer.json()).toMatchObject({ code: 'bad-header', detail: expect.stringContaining(ours!) as string })
 })
 
 test('every route under /v1 names the parameters that it ignores, whatever its status', async () => {
