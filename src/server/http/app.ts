@@ -21,6 +21,7 @@ import { renameIdempotencyKey } from './requests/idempotency-alias.ts'
 import { isKeyTarget, namesOfTarget, normalTarget, pathOf, WATCH_ROUTE } from './requests/key-target.ts'
 import { answerHalfClosed } from './connections/node-internals.ts'
 import { openApiDocument } from './openapi/openapi.ts'
+import { NAMED_SCHEMAS } from './routes/schema-names.ts'
 import { overloadResponder } from './guards/overload.ts'
 import { isBrowserAtRoot, redirect } from './pages/routes.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './responses/refused-requests.ts'
@@ -66,7 +67,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.decorateRequest('principal')
   decorateForAudit(app)
   app.addHook('onRoute', documentPermission)
-  const document = openApiDocument(app, node.version)
+  const document = openApiDocument(app, node.version, NAMED_SCHEMAS)
   const record = measureResponses(app, parts)
   app.setNotFoundHandler(errors.answerUnmatched)
   addCloseHooks(app, parts)

@@ -3,11 +3,11 @@
 // the first request declares them again on an application that never listens.
 
 import type { FastifyInstance, RouteOptions } from 'fastify'
+import type { TSchema } from 'typebox'
 import { addBodyExamples } from './body-examples.ts'
 import { introduction } from './introduction.ts'
 import { addRareCases } from './rare-cases.ts'
 import { withParameterTypes } from '../parameters.ts'
-import { NAMED_SCHEMAS, referencingNames } from './schema-names.ts'
 import { validatingFastify } from '../requests/validation.ts'
 
 const SECURITY_SCHEMES: Readonly<Record<string, { type: 'http'; scheme: string; description: string }>> = {
@@ -19,15 +19,17 @@ const SECURITY_SCHEMES: Readonly<Record<string, { type: 'http'; scheme: string; 
   },
 }
 
+type SchemasByName = Readonly<Record<string, TSchema>>
+
 /** Call before the first route is added. The returned function resolves with the document as one line of JSON. */
-export function openApiDocument(app: FastifyInstance, version: string): () => Promise<Buffer> {
+export function openApiDocument(app: FastifyInstance, version: string, named: SchemasByName): () => Promise<Buffer> {
   const routes: RouteOptions[] = []
   app.addHook('onRoute', (route) => void routes.push(route))
   let document: Promise<Buffer> | null = null
-  return () => (document ??= describe(routes, version))
+  return () => (document ??= describe(routes, version, named))
 }
 
-async function describe(routes: readonly RouteOptions[], version: string): Promise<Buffer> {
+async function describe(routes: readonly RouteOptions[], version: string, named: SchemasByName): Promise<Buffer> {
   const { default: swagger } = await import('@fastify/swagger')
   // The recorded routes include those for HEAD.
   const app = validatingFastify({ exposeHeadRoutes: false })
@@ -54,12 +56,26 @@ async function describe(routes: readonly RouteOptions[], version: string): Promi
     },
     refResolver: { buildLocalReference: ({ $id }) => $id as string },
   })
-  const withReferences = referencingNames()
-  for (const [$id, schema] of Object.entries(NAMED_SCHEMAS)) app.addSchema({ $id, ...withReferences(schema) })
+  const withReferences = referencing(named)
+  for (const [$id, schema] of Object.entries(named)) app.addSchema({ $id, ...withReferences(schema) })
   for (const { method, url, schema = {}, config = {}, handler } of routes)
     app.route({ method, url, schema: withReferences(withParameterTypes(schema)), config, handler })
   await app.ready()
   return Buffer.from(`${JSON.stringify(app.swagger())}\n`)
+}
+
+/**
+ * Returns a function that copies a schema, with a reference in place of each named schema below its root. The routes
+ * themselves keep whole schemas, because their validators and error messages follow no references. Schemas are compared
+ * by content, because TypeBox copies one to make it optional.
+ */
+function referencing(named: SchemasByName): <Schema extends object>(schema: Schema) => Schema {
+  const nameOf = new Map(Object.entries(named).map(([name, schema]) => [JSON.stringify(schema), name]))
+  const refer = (key: string, part: unknown): unknown => {
+    const name = key !== '' && typeof part === 'object' ? nameOf.get(JSON.stringify(part)) : undefined
+    return name === undefined ? part : { $ref: `${name}#` }
+  }
+  return (schema) => JSON.parse(JSON.stringify(schema, refer)) as typeof schema
 }
 
 /** The other parameters keep their order, because some generated clients take their arguments in that order. */

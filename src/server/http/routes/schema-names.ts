@@ -1,22 +1,19 @@
 // Names the schemas of the OpenAPI document. Client generators turn each name into a type, so a released name stays.
-//
-// The routes keep whole schemas, because their validators and error messages follow no references. Only the document
-// has a `$ref` wherever a route's schema contains one from this table. A schema is recognized by its content, because
-// TypeBox copies one to make it optional. So two schemas with the same content cannot have different names.
+// A schema is recognized by its content, so two schemas with the same content cannot have different names.
 
 import type { TSchema } from 'typebox'
 import { CompactionJson } from '../../../support/schemas/compaction.ts'
 import * as status from '../../../support/schemas/status.ts'
-import * as batches from '../routes/batch-docs.ts'
-import { RelayedJson, RelayJson } from '../routes/dev-relay.ts'
-import { SwitchesJson, SwitchesSetJson } from '../routes/dev-repair.ts'
-import { LostJson } from '../routes/dev-replica.ts'
-import { IncrementJson, SumJson, UpdatedJson, UpdateJson } from '../routes/key-docs.ts'
-import * as members from '../routes/members.ts'
-import { DeletedJson } from '../routes/prefix-deletion.ts'
-import { FloorJson, RaiseJson } from '../routes/revision-floor.ts'
-import { SnapshotJson, TakeJson } from '../routes/snapshots.ts'
-import * as schemas from './schemas.ts'
+import * as batches from './batch-docs.ts'
+import { RelayedJson, RelayJson } from './dev-relay.ts'
+import { SwitchesJson, SwitchesSetJson } from './dev-repair.ts'
+import { LostJson } from './dev-replica.ts'
+import { IncrementJson, SumJson, UpdatedJson, UpdateJson } from './key-docs.ts'
+import * as members from './members.ts'
+import { DeletedJson } from './prefix-deletion.ts'
+import { FloorJson, RaiseJson } from './revision-floor.ts'
+import { SnapshotJson, TakeJson } from './snapshots.ts'
+import * as schemas from '../openapi/schemas.ts'
 
 export const NAMED_SCHEMAS: Readonly<Record<string, TSchema>> = {
   Problem: schemas.ProblemJson,
@@ -98,14 +95,4 @@ export const NAMED_SCHEMAS: Readonly<Record<string, TSchema>> = {
   LostCopy: LostJson,
   RelayRequest: RelayJson,
   RelayResult: RelayedJson,
-}
-
-/** Returns a function that copies a schema, with a reference in place of each named schema below its root. */
-export function referencingNames(): <Schema extends object>(schema: Schema) => Schema {
-  const nameOf = new Map(Object.entries(NAMED_SCHEMAS).map(([name, schema]) => [JSON.stringify(schema), name]))
-  const refer = (key: string, part: unknown): unknown => {
-    const name = key !== '' && typeof part === 'object' ? nameOf.get(JSON.stringify(part)) : undefined
-    return name === undefined ? part : { $ref: `${name}#` }
-  }
-  return (schema) => JSON.parse(JSON.stringify(schema, refer)) as typeof schema
 }
