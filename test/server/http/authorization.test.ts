@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { fastify } from 'fastify'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { withoutReferences } from '../../../scripts/harness/openapi.ts'
 import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { refusalOfAccess } from '../../../src/server/http/guards/authorization.ts'
 import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
@@ -45,9 +46,9 @@ beforeAll(async () => {
     Object.keys(GRANTS).map((scope) => ({ name: scope, hash: hashToken(tokenOf(scope)), scopes: [scope] })),
   )
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, access })
-  const { paths } = JSON.parse((await ask('GET', '/openapi.json', null)).text) as {
+  const { paths } = withoutReferences<{
     paths: Record<string, Record<string, Route['operation'] & { 'x-permission': string }>>
-  }
+  }>((await ask('GET', '/openapi.json', null)).text)
   routes = Object.entries(paths).flatMap(([path, operations]) =>
     Object.entries(operations).map(([method, operation]) => ({
       method: method.toUpperCase(),
