@@ -2,6 +2,7 @@
 // A schema is recognized by its content, so two schemas with the same content cannot have different names.
 
 import type { TSchema } from 'typebox'
+import { CallersJson } from '../../../support/schemas/callers.ts'
 import { CompactionJson } from '../../../support/schemas/compaction.ts'
 import * as status from '../../../support/schemas/status.ts'
 import * as batches from './batch-docs.ts'
@@ -78,6 +79,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, TSchema>> = {
   Stats: status.StatsJson,
   Overview: status.OverviewJson,
   HotKeys: status.HotKeysJson,
+  Callers: CallersJson,
+  Caller: CallersJson.properties.callers.items,
 
   Health: status.HealthJson,
   Readiness: status.ReadyJson,
