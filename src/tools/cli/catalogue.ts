@@ -49,7 +49,7 @@ const GROUPS: Readonly<Record<string, readonly Omit<CatalogueEntry, 'group'>[]>>
     },
     {
       name: 'hints',
-      summary: 'show the hints that a node holds for other nodes',
+      summary: 'show the hints that the members hold for each other',
       load: () => import('./commands/hints.ts'),
     },
     { name: 'hot-keys', summary: 'show the most requested keys', load: () => import('./commands/hot-keys.ts') },
@@ -128,10 +128,10 @@ export function changesSomething(name: string, parsed: Command): boolean {
   const has = (...options: string[]): boolean => options.some((option) => parsed.getOptionValue(option) !== undefined)
   switch (name) {
     case 'bucket':
-      return parsed.args.length > 1 || has('preset', 'clear', 'delete')
+      return parsed.args.length > 1 || has('preset', 'clear', 'delete') || (has('apply') && !has('dryRun'))
     case 'cluster':
     case 'token':
-      return !['status', 'plan', 'list'].includes(parsed.name())
+      return !['status', 'ok-to-stop', 'plan', 'list'].includes(parsed.name())
     case 'repair':
       return !has('status')
     case 'restore':

@@ -31,8 +31,11 @@ export class UsageError extends CommandError {
 /** A request got no HTTP answer. */
 export class NoAnswerError extends CommandError {
   readonly origin: string
-  constructor(origin: string, message: string) {
+  /** Whether the TLS handshake failed in a way that no retry can fix. */
+  readonly isTlsFailure: boolean
+  constructor(origin: string, message: string, isTlsFailure = false) {
     super(message)
     this.origin = origin
+    this.isTlsFailure = isTlsFailure
   }
 }

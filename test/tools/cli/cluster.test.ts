@@ -197,11 +197,7 @@ test('remove sends all removals before it waits, and leave takes no similar name
 })
 
 test('leave --wait fails if the node at --url goes down and is not the leaving member', async () => {
-  const leaver = await fakeNode(({ method, url }) => {
-    if (url === '/v1/transfers') setImmediate(() => void leaver.close())
-    return { status: 200, body: method === 'GET' ? { ...settled, change } : plan }
-  })
-  const members = [{ name: 'b', status: 'leaving', clientUrl: leaver.url }]
+  const members = [{ name: 'b', status: 'leaving' }]
   const asked = await fakeNode(({ url }) => {
     if (url === '/v1/transfers') setImmediate(() => void asked.close())
     return { status: 200, body: { ...settled, change, members } }
@@ -209,14 +205,13 @@ test('leave --wait fails if the node at --url goes down and is not the leaving m
   expect((await runCli(['cluster', 'leave', 'b', '--wait', '--url', asked.url])).status).toBe(1)
 })
 
-test("leave looks up the named member's address through the node at --url", async () => {
-  const leaver = await fakeNode(() => ({ status: 200, body: plan }))
-  const members = [{ name: 'b', clientUrl: leaver.url }]
-  node = await fakeNode(() => ({ status: 200, body: { members } }))
-  expect((await runCli(['cluster', 'leave', 'b', '--url', node.url])).status).toBe(0)
-  expect(leaver.seen.map(({ method, url }) => `${method} ${url}`)).toEqual(['POST /v1/cluster/leave'])
-  expect((await runCli(['cluster', 'leave', 'c', '--url', node.url])).status).toBe(3)
-  await leaver.close()
+test('leave needs no other address than --url, and names the member that answers there last', async () => {
+  const members = ['a', 'b', 'c'].map((name) => ({ name, status: name === 'a' ? 'self' : 'alive', clientUrl: 'wrong' }))
+  node = await fakeNode(({ method }) => ({ status: 200, body: method === 'GET' ? { members } : plan }))
+  expect((await runCli(['cluster', 'leave', 'a', 'b', '--force', '--url', node.url])).status).toBe(0)
+  expect((await runCli(['cluster', 'leave', 'b', 'd', '--url', node.url])).status).toBe(3)
+  const changes = node.seen.filter(({ method }) => method === 'POST').map(({ url }) => url)
+  expect(changes).toEqual(['/v1/cluster/members/b/leave', '/v1/cluster/members/a/leave'])
 })
 
 test('replace fails if the replacement is already a member', async () => {
@@ -434,8 +429,8 @@ describe('a change that does not fit', () => {
   test.for<[string, unknown[]]>([
     ['leave', [null]],
     ['leave --force', [{ force: true }]],
-    ['leave a b', [{ name: 'a' }, { name: 'b' }]],
-    ['leave a b --force', ['a', 'b'].map((name) => ({ name, force: true }))],
+    ['leave a b', [{}, {}]],
+    ['leave a b --force', [{ force: true }, { force: true }]],
     ['set a --weight 2', [{ weight: 2 }]],
     ['set a --weight 2 --force', [{ weight: 2, force: true }]],
   ])('"%s" sends force only if it is given', async ([line, bodies]) => {
@@ -457,7 +452,7 @@ describe('a change that does not fit', () => {
       status: 0,
       stderr: expect.not.stringContaining('no room') as string,
     })
-    expect(sent()).toEqual(['a', 'b'].flatMap((name) => [{ name }, { name, force: true }]))
+    expect(sent()).toEqual([{}, { force: true }, {}, { force: true }])
     expect([(await run('leave a b')).status, (await run('leave a')).status]).toEqual([1, 1])
   })
 
@@ -472,10 +467,8 @@ describe('a change that does not fit', () => {
 })
 
 test('a member that is down cannot leave, and the error points to remove', async () => {
-  const gone = await fakeNode(() => ({ status: 200 }))
-  const members = [{ name: 'b', status: 'unreachable', clientUrl: gone.url }]
+  const members = [{ name: 'b', status: 'unreachable' }]
   node = await fakeNode(() => ({ status: 200, body: { members } }))
-  await gone.close()
   const { status, stderr } = await runCli(['cluster', 'leave', 'b', '--url', node.url])
   expect([status, stderr]).toEqual([1, expect.stringContaining('quorate cluster remove b')])
 })
@@ -539,7 +532,14 @@ test('plan accepts any number of joining nodes, with their zones', async () => {
 })
 
 test.for([
-  ['hints', { hints: 1, targets: [] }, '1 hint,'],
+  [
+    'hints',
+    {
+      cluster: { members: [{ name: 'a' }] },
+      reports: [{ name: 'a', vitals: { hints: [{ node: 'b', hints: 1 }] }, progress: progress(0, 0) }],
+    },
+    '1 hint, 0 B, on 1 member\n',
+  ],
   ['cluster', { members: [{ name: 'a' }], partitions: 1 }, '1 member, 1 partition\n'],
   [
     'cluster plan --remove a',

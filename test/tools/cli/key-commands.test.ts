@@ -252,7 +252,7 @@ it('repair fails if the requested round failed, but not for an earlier failure',
   expect((await cli('repair', '--status')).status).toBe(0)
 })
 
-it('cluster, ring, hints and repair print plain rows, and the answer itself with --json', async () => {
+it('cluster, ring and repair print plain rows, and the answer itself with --json', async () => {
   const member = {
     name: 'node-0',
     storage: '0123456789',
@@ -277,12 +277,6 @@ it('cluster, ring, hints and repair print plain rows, and the answer itself with
       fallbacks: [],
       replicas: [{ node: 'node-0', state: 'reachable' }],
     },
-    '/v1/hints': {
-      hints: 1,
-      bytes: 10,
-      bytesMax: 100,
-      targets: [{ node: 'node-1', hints: 1, bytes: 10, oldestMs: 5, reachable: false }],
-    },
     '/v1/repair': { running: false, rounds: 2, keysRepaired: 7, peers: [], lastError: null },
   }
   reply = ({ url }) => ({ status: bodies[url] === undefined ? 404 : 200, body: bodies[url] ?? {} })
@@ -291,12 +285,11 @@ it('cluster, ring, hints and repair print plain rows, and the answer itself with
   expect((await cli('ring')).stdout).toMatch(/node-0 +8 +8 +100.00 %/)
   expect((await cli('ring', 'b', 'a/k')).stdout).toContain('node-0 reachable')
   expect((await cli('ring', 'b/a/k')).status).toBe(0)
-  expect((await cli('hints')).stdout).toMatch(/node-1 +1 +10 B/)
   expect((await cli('repair')).stdout).toContain('keys repaired')
   expect(node.seen.at(-1)?.method).toBe('POST')
   await cli('repair', '--status')
   expect(node.seen.at(-1)?.method).toBe('GET')
-  expect(JSON.parse((await cli('hints', '--json')).stdout)).toEqual({ ...bodies['/v1/hints'], warnings: [] })
+  expect(JSON.parse((await cli('ring', '--json')).stdout)).toEqual({ ...bodies['/v1/ring'], warnings: [] })
 })
 
 it('hot-keys lists the rates, escapes the keys and names the members that are not counted', async () => {

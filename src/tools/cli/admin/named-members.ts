@@ -2,6 +2,7 @@
 
 import { CommandError } from '../../command/exit-status.ts'
 import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
+import { escapeText } from '../../command/text.ts'
 import { nodeNameOf } from '../../../core/ring/hosts.ts'
 import { type CommandIo, warn } from '../terminal/command-io.ts'
 import { findMember, isReachable, unknownMember } from './members.ts'
@@ -15,11 +16,6 @@ export function readCluster(node: NodeClient): Promise<JsonObject> {
 interface Address {
   readonly url: string
   readonly tlsName: string
-}
-
-interface Located extends Address {
-  readonly name: string
-  readonly isDown: boolean
 }
 
 /** The member that gave this answer to `GET /v1/cluster`. */
@@ -39,23 +35,32 @@ export function addressOf(member: JsonObject, flags: Pick<NodeFlags, 'tlsName'>,
   return { url, tlsName: flags.tlsName ?? new URL(origin).hostname }
 }
 
-/** Looks up the members' client URLs. Without names, those of the node at `origin` if it has several processes. */
-export function locateMembers(
-  cluster: JsonObject,
-  flags: NodeFlags,
-  origin: string,
-  named: readonly string[],
-): Located[] {
-  const processes = processesOf(cluster, askedIn(cluster))
+/**
+ * Returns the members that are to leave. Without names, those are the processes of the answering node if it has
+ * several. The answering member comes last, because it must not exit before it has taken the other requests.
+ */
+export function membersToLeave(cluster: JsonObject, named: readonly string[]): string[] {
+  const asked = askedIn(cluster)
+  const processes = processesOf(cluster, asked)
   const names = named.length > 0 || processes.length < 2 ? named : processes
   // Check this here, because the cluster would accept every leave request except the last.
   if (names.length > 1 && objectsAt(cluster, 'members').every((member) => names.includes(nameOf(member))))
     throw new CommandError('these are all the members, and one must stay to hold the data')
-  return names.map((name) => {
+  for (const name of names) {
     const member = findMember(cluster, name)
     if (member === undefined) throw unknownMember(cluster, name)
-    return { name, ...addressOf(member, flags, origin), isDown: !isReachable(member) }
-  })
+    if (textAt(member, 'status') === 'unreachable') throw cannotLeave(member)
+  }
+  const isAsked = (name: string): boolean => asked !== undefined && name === nameOf(asked)
+  return [...names.filter((name) => !isAsked(name)), ...names.filter(isAsked)]
+}
+
+function cannotLeave(member: JsonObject): CommandError {
+  const name = escapeText(nameOf(member))
+  const advice = isReachable(member)
+    ? 'other members reach it, so give --url one of them'
+    : `start it again, or use "quorate cluster remove ${name}" if it is gone for good`
+  return new CommandError(`${name} must hand over its data itself, but the node at --url does not reach it; ${advice}`)
 }
 
 /**

@@ -1,7 +1,8 @@
-// `quorate cluster`: shows the members as one node sees them, and plans or makes membership changes.
+// `quorate cluster`: shows the members as one node sees them, says whether one may be stopped, and plans or makes
+// membership changes.
 
 import type { Command } from 'commander'
-import { CommandError, NoAnswerError, UsageError } from '../../command/exit-status.ts'
+import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../../command/json-object.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { roomWarnings } from '../../../core/removal/room.ts'
@@ -12,7 +13,7 @@ import { printJson, printStatus, warn, type CommandIo } from '../terminal/comman
 import { askerOf } from '../terminal/confirm.ts'
 import { formatAge, printTable, type Cell } from '../terminal/display.ts'
 import { findMember, isReachable } from '../admin/members.ts'
-import { askedIn, locateMembers, nameOf, readCluster, warnOfSiblings } from '../admin/named-members.ts'
+import { askedIn, membersToLeave, nameOf, readCluster, warnOfSiblings } from '../admin/named-members.ts'
 import type { NodeClient } from '../connection/node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
 import { warnAfterChange } from '../admin/replica-shortage.ts'
@@ -29,6 +30,15 @@ export function register(command: Command, io: CommandIo): void {
         const cluster = await readCluster(node)
         if (isAwaited(status)) await showAtRest({ command: status, node, io, cluster })
         else await present(node, io, cluster, showStatus)
+      }),
+    )
+  subcommand('ok-to-stop', 'exit with 0 if a node may be stopped, and otherwise say why not')
+    .option('--wait', 'wait until a node may be stopped')
+    .addHelpText('after', OK_TO_STOP_HELP)
+    .action((_flags: unknown, check: Command) =>
+      withNode(nodeFlags(check), io, async (node) => {
+        const { requireOkToStop } = await import('../admin/ok-to-stop.ts')
+        await requireOkToStop({ node, flags: nodeFlags(check), io }, isAwaited(check))
       }),
     )
   subcommand('plan', 'show what a membership change would move, without making it')
@@ -256,14 +266,6 @@ function linkOf(member: JsonObject): Cell {
   return typeof isEncrypted === 'boolean' ? (isEncrypted ? 'encrypted' : 'plain') : null
 }
 
-function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): CommandError {
-  const name = escapeText(member)
-  const advice = isDown
-    ? `the cluster cannot reach it either; start it again, or use "quorate cluster remove ${name}" if it is gone for good`
-    : 'run "quorate cluster leave" with a --url that reaches it from here'
-  return new CommandError(`${name} must hand over its data itself, but does not answer at ${cause.origin}: ${advice}`)
-}
-
 interface Context {
   readonly command: Command
   readonly node: NodeClient
@@ -287,25 +289,20 @@ function withMembers(
 
 /** Returns the names of the members that leave. */
 async function requestLeave(context: Context, named: readonly string[], force: true | undefined): Promise<string[]> {
-  const { command, node, io, cluster } = context
-  const flags = nodeFlags(command)
-  const members = locateMembers(cluster, flags, node.origin, named)
-  if (members.length === 0) return leavingIn(await change(context, 'POST', LEAVE, force && { force }), cluster)
-  const names = members.map(({ name }) => name)
-  const doAllFit = !force && members.length > 1 && (await checkRoomForLeaves(node, names))
-  // The leave request must go to the leaving member itself. All are sent before the wait, so that they form one change.
-  for (const { name, url, tlsName, isDown } of members) {
-    await withNode({ ...flags, url, tlsName }, io, async (member) => {
-      try {
-        await change({ ...context, node: member }, 'POST', LEAVE, { name, force })
-      } catch (error) {
-        // A node judges its own leave alone, so it may find no room on a member that is about to leave too.
-        if (!doAllFit || !(error instanceof CommandError) || error.problemCode !== 'no-room') throw error
-        await change({ ...context, node: member, isRoomChecked: true }, 'POST', LEAVE, { name, force: true })
-      }
-    }).catch((error: unknown) => {
-      throw error instanceof NoAnswerError ? cannotLeave(name, isDown, error) : error
-    })
+  const { node, cluster } = context
+  const names = membersToLeave(cluster, named)
+  if (names.length === 0) return leavingIn(await change(context, 'POST', LEAVE, force && { force }), cluster)
+  const doAllFit = !force && names.length > 1 && (await checkRoomForLeaves(node, names))
+  // All requests are sent before the wait, so that they form one change.
+  for (const name of names) {
+    const path = `${memberPath(name)}/leave`
+    try {
+      await change(context, 'POST', path, { force })
+    } catch (error) {
+      // A node judges each leave alone, so it may find no room on a member that is about to leave too.
+      if (!doAllFit || !(error instanceof CommandError) || error.problemCode !== 'no-room') throw error
+      await change({ ...context, isRoomChecked: true }, 'POST', path, { force: true })
+    }
   }
   return names
 }
@@ -404,6 +401,11 @@ const DONE = 'done: all data has moved'
 const FORCE = 'for a member that is gone for good: accept losing the data that no other member has'
 const DESPITE_ROOM = 'go ahead even if the members have no room for the data'
 const WAIT = 'wait until all data has moved, and show progress'
+const OK_TO_STOP_HELP = `
+A node may be stopped if every member is reachable, ready and complete, no
+membership change is running or pending, and no hints remain. The token needs
+the scope monitor, and the command must reach each member's client address.
+--json prints "ok" and the "obstacles".`
 
 const HEAD = ['name', 'status', 'clients', 'peers', 'zone', 'weight', 'partitions', 'heard', 'storage', 'version']
 

@@ -1,25 +1,70 @@
-// `quorate hints`: shows the hinted writes that a node holds for replicas that were unreachable.
+// `quorate hints`: adds up the hinted writes that the members hold for replicas that were unreachable.
 
 import type { Command } from 'commander'
-import { flagAt, type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
+import { numberAt } from '../../command/json-object.ts'
 import { counted } from '../../command/text.ts'
-import { printStatus, type CommandIo } from '../terminal/command-io.ts'
-import { formatAge, formatSize, printTable } from '../terminal/display.ts'
-import { addNodeFlags, showJson } from '../connection/node-command.ts'
+import { type HeldHints, type MemberReport, readOverview, reportsIn, totalOf } from '../admin/overview.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
+import { type Cell, formatAge, formatSize, printTable } from '../terminal/display.ts'
+import { addNodeFlags, nodeFlags, withNode } from '../connection/node-command.ts'
+
+const HELP = `
+With --json, "hints", "bytes" and "targets" are sums over the members, and
+"members" has them for each. A member that did not answer has null there, and is
+named in "unreported". "bytesMax" is the limit of the one member that was asked.`
 
 export function register(command: Command, io: CommandIo): void {
-  addNodeFlags(command).action(() => showJson(command, io, { path: '/v1/hints', field: 'targets' }, showHints))
+  addNodeFlags(command)
+    .addHelpText('after', HELP)
+    .action(() =>
+      withNode(nodeFlags(command), io, async (node) => {
+        const reports = reportsIn(await readOverview(node))
+        const unreported = reports.filter(({ state }) => state === null).map(({ name }) => name)
+        if (node.isJson) {
+          const bytesMax = numberAt(await node.askJson('GET', '/v1/hints', 'targets'), 'bytesMax')
+          await printJson(io, { ...sumOf(heldIn(reports)), bytesMax, members: reports.map(memberJson), unreported })
+        } else await showHints(io, reports)
+        if (unreported.length > 0)
+          warn(io, `the hints of these members are not counted, because they did not answer: ${unreported.join(', ')}`)
+      }),
+    )
 }
 
-async function showHints(io: CommandIo, hints: JsonObject): Promise<void> {
-  const rows = objectsAt(hints, 'targets').map((target) => [
-    textAt(target, 'node'),
-    numberAt(target, 'hints'),
-    formatSize(numberAt(target, 'bytes') ?? 0),
-    formatAge(numberAt(target, 'oldestMs')),
-    flagAt(target, 'reachable'),
-  ])
-  await printTable(io, ['for', 'hints', 'bytes', 'oldest', 'reachable'], rows)
-  const used = `${formatSize(numberAt(hints, 'bytes') ?? 0)} of ${formatSize(numberAt(hints, 'bytesMax') ?? 0)}`
-  printStatus(io, `${counted(numberAt(hints, 'hints') ?? 0, 'hint')}, ${used}`)
+function heldIn(reports: readonly MemberReport[]): HeldHints[] {
+  return reports.flatMap(({ state }) => state?.hints ?? [])
+}
+
+/** The totals, and those for each target. A target is `reachable` if all that hold hints for it reach it. */
+function sumOf(held: readonly HeldHints[]): object {
+  const targets = [...Map.groupBy(held, ({ node }) => node)].map(([node, parts]) => ({
+    node,
+    ...totalOf(parts),
+    oldestMs: Math.max(...parts.map(({ oldestMs }) => oldestMs)),
+    reachable: parts.every(({ reachable }) => reachable),
+  }))
+  return { ...totalOf(held), targets }
+}
+
+function memberJson({ name, state }: MemberReport): object {
+  return { name, ...(state === null ? { hints: null, bytes: null, targets: null } : sumOf(state.hints)) }
+}
+
+async function showHints(io: CommandIo, reports: readonly MemberReport[]): Promise<void> {
+  const rows = reports.flatMap(({ name, state }): Cell[][] => {
+    if (state === null) return [[name, null, 'unknown', null, null, null]]
+    if (state.hints.length === 0) return [[name, null, 0, null, null, null]]
+    return state.hints.map((held) => [
+      name,
+      held.node,
+      held.hints,
+      formatSize(held.bytes),
+      formatAge(held.oldestMs),
+      held.reachable,
+    ])
+  })
+  await printTable(io, ['member', 'for', 'hints', 'bytes', 'oldest', 'reachable'], rows, 2)
+  const { hints, bytes } = totalOf(heldIn(reports))
+  const answered = reports.filter(({ state }) => state !== null).length
+  const members = `${answered < reports.length ? `${answered} of ` : ''}${counted(reports.length, 'member')}`
+  printStatus(io, `${counted(hints, 'hint')}, ${formatSize(bytes)}, on ${members}`)
 }

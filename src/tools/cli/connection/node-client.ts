@@ -3,6 +3,8 @@
 
 import { createUncheckedClient } from '../../../clients/client/client.ts'
 import { type Client, type Method, QuorateError } from '../../../clients/client/index.ts'
+import { isTlsFailure } from '../../../clients/client/errors/tls-failures.ts'
+import { codeOf } from '../../../errors.ts'
 import { ClusterAgent } from '../../command/agent.ts'
 import { type Answer, answerOf, expectJson } from '../../command/answers.ts'
 import type { Credentials } from '../../command/credentials.ts'
@@ -51,7 +53,7 @@ export class NodeClient implements AsyncDisposable {
       return answerOf(this.origin, await this.#client.request(method, path, options), this.#agent.proxy)
     } catch (error) {
       const cause = error instanceof QuorateError ? (error.cause ?? error) : error
-      throw new NoAnswerError(this.origin, noAnswer(this.origin, cause, this.#agent.proxy))
+      throw new NoAnswerError(this.origin, noAnswer(this.origin, cause, this.#agent.proxy), isTlsFailure(codeOf(cause)))
     }
   }
 
