@@ -84,13 +84,14 @@ export function parseChanges(pairs: readonly string[], io: CommandIo): Record<st
       throw new UsageError(`${problem}; ${advice}`)
     }
     if (name in changes) warn(io, `${name} is given more than once; only the last value is used`)
-    changes[name] = parseProperty(name, unquote(text).toLowerCase())
+    changes[name] = parseProperty(name, text)
   }
   return changes
 }
 
 /** Converts known spellings. Other text is passed on for the node to validate. */
-function parseProperty(name: string, text: string): unknown {
+export function parseProperty(name: string, given: string): unknown {
+  const text = unquote(given).toLowerCase()
   if (SWITCHES.includes(name)) return parseBoolean(text) ?? text
   if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)
   const isNone = text === 'none' || text === 'null'

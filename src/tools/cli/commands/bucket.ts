@@ -1,7 +1,7 @@
-// `quorate bucket`: lists buckets, shows, clears or deletes one, or sets its properties (`quorate bucket carts
-// conflict=lww`).
+// `quorate bucket`: lists buckets, shows, clears or deletes one, or sets properties, from arguments (`quorate bucket
+// carts conflict=lww`) or from a file.
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson, failure } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
@@ -35,10 +35,18 @@ const LISTED_IN_USE = ['values', 'ordered', 'changesSeconds'] as const
 const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop|clear)$/
 const USAGE =
   '"quorate bucket" lists buckets, "quorate bucket <bucket>" shows one, "quorate bucket <bucket> n=3" creates or changes one, "quorate bucket <bucket> --clear" drops its keys, and "quorate bucket <bucket> --delete" deletes one'
+const APPLY_HELP = `
+--apply takes the output of "quorate bucket --json", or names with settings:
+  {"prefs": {"mode": "lww", "ttl": "30d"}, "pages": {"preset": "cache"}}
+It checks the whole file first, changes only what differs, and deletes nothing.
+With --json, each of "buckets" has a "name", its "changes", and the "action"
+create, change or keep.`
 
 interface BucketFlags {
   readonly preset?: string
   readonly all?: boolean
+  readonly apply?: string
+  readonly dryRun?: boolean
   readonly delete?: boolean
   readonly clear?: boolean
   readonly withoutAbsent?: boolean
@@ -52,13 +60,25 @@ export function register(command: Command, io: CommandIo): void {
     .argument('[property=value...]', `properties to set: ${PROPERTIES.join(', ')}`, collectOffering(PROPERTY_CHOICES))
     .option('--preset <name>', `start from a preset: ${Object.keys(PRESETS).join(', ')}`, oneOf(Object.keys(PRESETS)))
     .option('--all', 'also list the buckets that a first write made, which have no settings of their own')
+    .addOption(
+      new Option(
+        '--apply <file>',
+        'create and update the buckets of a JSON file, or of standard input with -',
+      ).conflicts(['preset', 'all', 'delete', 'clear', 'withoutAbsent']),
+    )
+    .option('--dry-run', 'with --apply: change nothing, and show what would change')
     .option('--delete', 'delete the bucket with all its keys and settings')
     .option('--clear', 'drop all keys of the bucket and keep its settings')
     .option('--without-absent', 'delete or clear although members are unreachable, if every key has a quorum')
     .option('-y, --yes', 'delete or clear without asking, as a script must')
-    .addHelpText('after', MODES_HELP)
+    .addHelpText('after', `${MODES_HELP}\n${APPLY_HELP}`)
     .action(async (bucket: string | undefined, given: readonly string[], flags: BucketFlags) => {
-      const { preset, all = false } = flags
+      const { preset, all = false, apply, dryRun = false } = flags
+      if (apply !== undefined) {
+        if (bucket !== undefined) throw new UsageError('--apply takes the buckets from its file, and no bucket name')
+        return applyFile(command, io, apply, dryRun)
+      }
+      if (dryRun) throw new UsageError('--dry-run goes only with --apply; nothing was changed')
       if (all && bucket !== undefined) throw new UsageError('--all lists buckets and takes no bucket name')
       if (preset !== undefined && bucket === undefined)
         throw new UsageError(`--preset needs a bucket, as in "quorate bucket pages --preset ${preset}"`)
@@ -84,6 +104,14 @@ export function register(command: Command, io: CommandIo): void {
           printStatus(io, `these are the settings of a bucket named ${quote(bucket)}; ${USAGE}`)
       })
     })
+}
+
+async function applyFile(command: Command, io: CommandIo, path: string, dryRun: boolean): Promise<void> {
+  // Imported on demand, because the schema of the settings is slow to load.
+  const { readBucketFile } = await import('../admin/bucket-file.ts')
+  const { applyBuckets } = await import('../admin/apply-buckets.ts')
+  const wanted = await readBucketFile(path, io)
+  await withNode(nodeFlags(command), io, (node) => applyBuckets(node, io, wanted, dryRun))
 }
 
 async function showBucket(node: NodeClient, io: CommandIo, bucket: string): Promise<void> {

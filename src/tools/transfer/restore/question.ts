@@ -5,7 +5,8 @@ import { load } from './load.ts'
 import { withPrefix } from './options.ts'
 import { Report } from './report.ts'
 import type { Run } from './run.ts'
-import { describeChanges, type Target } from './settings.ts'
+import { describeChanges } from '../setting-changes.ts'
+import type { Target } from './settings.ts'
 
 /** Returns null if the restore would only add. It reads all chosen keys, to count those that would be replaced. */
 export async function questionOf(run: Run, targets: readonly Target[], deletes: number): Promise<string | null> {

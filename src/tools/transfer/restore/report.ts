@@ -7,7 +7,8 @@ import { Stopwatch, Tally } from '../summary.ts'
 import { jsonOf, snapshotLines } from './contents.ts'
 import { sharesTarget } from './options.ts'
 import type { Run } from './run.ts'
-import { describeChanges, type Target } from './settings.ts'
+import { describeChanges } from '../setting-changes.ts'
+import type { Target } from './settings.ts'
 
 /** The most keys of one kind that warnings name; the rest are only counted. */
 const WARNINGS_MAX = 10

@@ -1,18 +1,18 @@
 // Gives the buckets of a backup their settings in the target cluster. All buckets are checked before any is changed.
 
-import { isDeepStrictEqual } from 'node:util'
 import { shellWord } from '../../../support/shell-word.ts'
 import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
 import { jsonObject, textsAt } from '../../command/json-object.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
-import { DEFAULT_BUCKET, FIXED_SETTINGS } from '../../../core/membership/bucket-settings.ts'
+import { FIXED_SETTINGS } from '../../../core/membership/bucket-settings.ts'
 import { holdsKeys } from '../bucket-reader.ts'
 import { type Bucket, type BucketEntry, bucketOf, entriesIn, lookUpBucket, type Settings } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
 import type { Warn } from '../environment.ts'
 import { lookUpTarget, policyFor } from '../new-bucket.ts'
+import { changesBetween, type SettingChange, textOf } from '../setting-changes.ts'
 import { sharesTarget, type RestoreOptions } from './options.ts'
 
 /** A bucket that a restore writes to. */
@@ -30,38 +30,7 @@ export interface Target {
   readonly changes: readonly SettingChange[]
 }
 
-export interface SettingChange {
-  readonly setting: string
-  readonly from: unknown
-  readonly to: unknown
-}
-
-/** A node omits some settings while they have their default values. */
-const DEFAULTS: Settings = { ...DEFAULT_BUCKET }
 const FIXED: readonly string[] = FIXED_SETTINGS
-
-function changesBetween(before: Settings, after: Settings): SettingChange[] {
-  const valueIn = (settings: Settings, name: string): unknown => settings[name] ?? DEFAULTS[name]
-  return Object.keys({ ...after, ...before })
-    .map((setting) => ({ setting, from: valueIn(before, setting), to: valueIn(after, setting) }))
-    .filter(({ from, to }) => !isDeepStrictEqual(from, to))
-}
-
-/** Spells a value as `quorate bucket` takes it. */
-function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : (JSON.stringify(value ?? undefined) ?? 'none')
-}
-
-/**
- * Describes the changes of settings. A new bucket has no earlier values, so only its differences from the defaults are
- * named.
- */
-export function describeChanges({ isNew, changes }: Target): string {
-  const each = changes.map(({ setting, from, to }) =>
-    isNew ? `${setting}=${textOf(to)}` : `${setting} from ${textOf(from)} to ${textOf(to)}`,
-  )
-  return escapeText(each.join(', '))
-}
 
 /** Decides which settings each bucket gets, and changes nothing. Throws if a bucket cannot take the backup's keys. */
 export async function planTargets(

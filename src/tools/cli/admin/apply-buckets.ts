@@ -1,0 +1,119 @@
+// Implements `quorate bucket --apply`: gives buckets the settings of a file. A node changes one bucket at a time, so all
+// buckets are checked before the first is changed. Only an outage or a concurrent change can then stop the command
+// halfway, and running it again does the rest.
+
+import { bucketPath } from '../../../clients/client/transport/http.ts'
+import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { type JsonObject, objectsAt } from '../../command/json-object.ts'
+import { counted, escapeText, quote } from '../../command/text.ts'
+import {
+  type BucketSettings,
+  DEFAULT_BUCKET,
+  FIXED_SETTINGS,
+  whyContradictory,
+} from '../../../core/membership/bucket-settings.ts'
+import { changesBetween, describeChanges, type SettingChange, textOf } from '../../transfer/setting-changes.ts'
+import type { NodeClient } from '../connection/node-client.ts'
+import { type CommandIo, print, printJson, printStatus } from '../terminal/command-io.ts'
+import type { WantedBucket } from './bucket-file.ts'
+import { nameOf } from './named-members.ts'
+import { settingsOf, warnAboutBucket } from './replica-shortage.ts'
+
+interface Step {
+  readonly name: string
+  /** `create` gives a bucket its first settings of its own. */
+  readonly action: 'create' | 'change' | 'keep'
+  readonly changes: readonly SettingChange[]
+  /** All settings after the step. */
+  readonly settings: BucketSettings
+}
+
+export async function applyBuckets(
+  node: NodeClient,
+  io: CommandIo,
+  wanted: readonly WantedBucket[],
+  dryRun: boolean,
+): Promise<void> {
+  const steps = await plan(node, wanted)
+  await refuseFixedChanges(node, steps)
+  refuseContradictions(steps)
+  const due = steps.filter(({ action }) => action !== 'keep')
+  for (const step of due) {
+    if (!dryRun) await carryOut(node, io, step)
+    if (!node.isJson) await print(io, `${describe(step, dryRun)}\n`)
+    if (step.action === 'create') await warnAboutBucket(node, io, step.name, step.settings.n)
+  }
+  const buckets = steps.map(({ name, action, changes }) => ({ name, action, changes }))
+  if (node.isJson) await printJson(io, { buckets, dryRun })
+  else printStatus(io, `${steps.length - due.length} of ${counted(steps.length, 'bucket')} needed no change`)
+}
+
+async function plan(node: NodeClient, wanted: readonly WantedBucket[]): Promise<Step[]> {
+  const listing = await node.askJson('GET', '/v1/buckets', 'buckets')
+  const configured = new Map(objectsAt(listing, 'buckets').map((bucket) => [nameOf(bucket), settingsOf(bucket)]))
+  const steps: Step[] = []
+  for (const bucket of wanted) {
+    const { name } = bucket
+    const own = configured.get(name)
+    const before = completed(own ?? (await node.askJson('GET', bucketPath(name), 'n')))
+    const settings = { ...before, ...bucket.settings }
+    const changes = changesBetween(before, settings)
+    const isKept = changes.length === 0 && (own !== undefined || !bucket.configured)
+    steps.push({ name, action: isKept ? 'keep' : own === undefined ? 'create' : 'change', changes, settings })
+  }
+  return steps
+}
+
+function completed(shown: JsonObject): BucketSettings {
+  return { ...DEFAULT_BUCKET, ...Object.fromEntries(shown) }
+}
+
+/** A setting is fixed once its bucket is configured or holds keys. */
+async function refuseFixedChanges(node: NodeClient, steps: readonly Step[]): Promise<void> {
+  const fixedIn = ({ changes }: Step): SettingChange[] =>
+    changes.filter(({ setting }) => FIXED_SETTINGS.some((fixed) => fixed === setting))
+  const suspects = steps.filter((step) => fixedIn(step).length > 0)
+  if (suspects.length === 0) return
+  const existing = objectsAt(await node.askJson('GET', '/v1/buckets?all=true', 'buckets'), 'buckets').map(nameOf)
+  const conflicts = suspects
+    .filter(({ name }) => existing.includes(name))
+    .map((step) => {
+      const each = fixedIn(step).map(
+        ({ setting, from, to }) => `${setting}=${textOf(from)} (the file has ${textOf(to)})`,
+      )
+      return `the bucket ${quote(step.name)} ${step.action === 'create' ? 'holds keys' : 'exists'} with ${each.join(', ')}`
+    })
+  if (conflicts.length === 0) return
+  const advice = 'nothing was changed, because these settings are fixed; correct the file, or use a new bucket'
+  throw new CommandError([...conflicts, advice].join('\n'))
+}
+
+function refuseContradictions(steps: readonly Step[]): void {
+  for (const { name, settings } of steps) {
+    const why = whyQuorumTooLarge(settings) ?? whyContradictory(settings)
+    if (why !== null)
+      throw new UsageError(`nothing was changed, because in the bucket ${quote(name)}, ${escapeText(why)}`)
+  }
+}
+
+function whyQuorumTooLarge({ n, r, w }: BucketSettings): string | null {
+  const [name, level] = Object.entries({ r, w }).find(([, one]) => typeof one === 'number' && one > n) ?? []
+  return name === undefined ? null : `${name} must be at most n, which is ${n} (got ${level})`
+}
+
+async function carryOut(node: NodeClient, io: CommandIo, { name, action, changes, settings }: Step): Promise<void> {
+  const changed = Object.fromEntries(changes.map(({ setting, to }) => [setting, to]))
+  // A concurrent first write may give a new bucket another mode, which the node then reports as a conflict.
+  const json = action === 'create' ? { conflict: settings.conflict, ...changed } : changed
+  try {
+    await node.askJson('PUT', bucketPath(name), 'n', { json })
+  } catch (error) {
+    printStatus(io, `stopped at the bucket ${quote(name)}; those before it in the file have their settings`)
+    throw error
+  }
+}
+
+function describe({ name, action, changes }: Step, dryRun: boolean): string {
+  const what = describeChanges({ isNew: action === 'create', changes }) || 'the default settings'
+  return `${dryRun ? `would ${action}` : `${action}d`} ${quote(name)}: ${what}`
+}
