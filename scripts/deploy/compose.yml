@@ -4,6 +4,15 @@
 #   curl -i -X PUT http://127.0.0.1:7480/v1/kv/greetings/hello -d 'good day'
 #   redis-cli -p 7482 incr visits
 #
+# To require tokens, first create the auth file in this folder, and delete the mark "#auth " from three lines below. The file holds only
+# hashes, and the containers' user must be able to read it.
+#
+#   export QUORATE_TOKEN=$(quorate token create --auth-file auth.json --name ops --scope admin) && chmod a+r auth.json
+#
+# To create and update buckets from a file such as {"carts": {"mode": "lww", "ttl": "30d"}, "pages": {"preset": "cache"}}:
+#
+#   docker compose -p quorate exec -T -e QUORATE_TOKEN node-0 quorate bucket --apply - <buckets.json
+#
 # A node that is stopped or killed keeps its data in its volume. Prometheus and Grafana: monitoring/monitoring.yml.
 
 x-node: &node
@@ -12,6 +21,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   restart: unless-stopped
+  #auth secrets: [auth]
   # Longer than a node takes to drain.
   stop_grace_period: 30s
   # The image's own check passes before the node has reached its peers, as Swarm needs, so `up --wait` would return too early. Compose
@@ -41,6 +51,7 @@ x-settings: &settings # tasks.quorate resolves to all nodes, and is looked up re
   QUORATE_JOIN: tasks.quorate
   # The nodes need no tokens, because their ports are published only on 127.0.0.1.
   QUORATE_INSECURE: 'true'
+  #auth QUORATE_AUTH_FILE: /run/secrets/auth
   QUORATE_RESP_PORT: 7482
   # Not published, because the Sentinel names addresses inside the network.
   QUORATE_SENTINEL_PORT: 26379
@@ -68,6 +79,8 @@ services:
     environment: { <<: *settings, QUORATE_NAME: node-2, QUORATE_EXPECT: 3 }
     volumes: [node-2:/data]
     ports: [127.0.0.1:7500:7480, 127.0.0.1:7502:7482]
+
+#auth secrets: { auth: { file: ./auth.json } }
 
 volumes:
   node-0:

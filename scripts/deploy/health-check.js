@@ -7,7 +7,8 @@
 // is about to restart it.
 //
 // The check runs every few seconds, so it reads its few settings without loading the node's code. It need not validate
-// them, because a node with a wrong setting does not start.
+// them, because a node with a wrong setting does not start. It cannot find a node on port 0, or see flags that a wrapper
+// script passes without `exec`.
 /// <reference types="node" />
 /// <reference lib="es2023" />
 

@@ -22,8 +22,6 @@ use_secret() {
   local value=$1 name=quorate-peer-$(openssl rand -hex 4) release
   shift
   (($# > 0)) || set -- quorate
-  admin cluster --wait &&
-    kubectl wait --for condition=Ready pod -l app.kubernetes.io/part-of=quorate &&
-    kubectl create secret generic "$name" --from-file secret=/dev/stdin <<<"$value" || return
-  for release; do deploy "$release" --set secrets.peer="$name" || return; done
+  kubectl create secret generic "$name" --from-file secret=/dev/stdin <<<"$value" || return
+  for release; do admin cluster ok-to-stop --wait && deploy "$release" --set secrets.peer="$name" || return; done
 }

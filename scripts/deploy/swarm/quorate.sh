@@ -74,27 +74,11 @@ settled() {
   ready
 }
 
-# ready: waits until no data is moving and every member passes its readiness checks, so that the next node may be stopped. A dead
-# member makes it wait forever, so replace or remove that one. The image's health check cannot ask for a quorum instead, because Swarm
-# hides an unhealthy node from its peers.
+# ready: waits until the next node may be stopped. A dead member makes it wait forever, so replace or remove that one. The image's
+# health check cannot ask for this instead, because Swarm hides an unhealthy node from its peers.
 ready() {
-  local cluster code
-  while :; do
-    quorate cluster --wait && cluster=$(quorate cluster --json </dev/null) || return
-    code=0
-    # The probe sends no token, so it accepts any certificate.
-    docker run --rm -i --init --network quorate -e NODE_TLS_REJECT_UNAUTHORIZED=0 --entrypoint node "$QUORATE_IMAGE" --no-warnings -e '
-      JSON.parse(fs.readFileSync(0)).members.forEach(async ({ name, clientAddress, clientUrl = `http://${clientAddress}` }) => {
-        const reason = await fetch(`${clientUrl}/readyz?quorum=true&complete=true`, { signal: AbortSignal.timeout(5000) })
-          .then(async (answer) => (answer.ok ? null : (await answer.json()).detail))
-          .catch(() => "it does not answer")
-        if (reason === null) return
-        console.error(`Waiting for ${name}: ${reason}`)
-        process.exitCode = 75
-      })' <<<"$cluster" || code=$?
-    [[ $code -eq 75 ]] || return "$code"
-    sleep 5
-  done
+  local image
+  image=$(_quorate_checking_image) && QUORATE_IMAGE=$image quorate cluster ok-to-stop --wait </dev/null
 }
 
 # redeploy [OPTION…]: applies the stack file and the exported settings to one zone after another, and stops at the first failure.
@@ -194,6 +178,19 @@ _quorate_final_state() {
     state=$(docker service inspect -f '{{if .UpdateStatus}}{{.UpdateStatus.State}}{{else}}completed{{end}}' "quorate-$1_node") || return
   done
   echo "$state"
+}
+
+# Prints an image that has `quorate cluster ok-to-stop`. The target of a rollback may lack it, but then a zone runs such an image, or
+# has it as its previous one.
+_quorate_checking_image() {
+  local zone image images=${QUORATE_IMAGE:?export it first}
+  local format='{{.Spec.TaskTemplate.ContainerSpec.Image}} {{with .PreviousSpec}}{{.TaskTemplate.ContainerSpec.Image}}{{end}}'
+  for zone in ${QUORATE_ZONES:-a b c}; do images+=" $(docker service inspect -f "$format" "quorate-${zone}_node" 2>/dev/null || :)"; done
+  for image in $images; do
+    [[ $(docker run --rm --network none "$image" cluster --help </dev/null) != *ok-to-stop* ]] || { echo "$image" && return; }
+  done
+  echo 'No image of these zones has `quorate cluster ok-to-stop`. Source the quorate.sh of the release that they run.' >&2
+  return 1
 }
 
 # Swarm appends the digest to an image that it has resolved.

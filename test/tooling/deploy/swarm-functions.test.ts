@@ -14,7 +14,10 @@ const OUT_OF_SEQUENCE = 'Error response from daemon: rpc error: code = Unknown d
 const MEMBERS = ['a.1', 'a.1.p10', 'a.1.p2', 'a.10', 'a.10.p2', 'ax1']
 const CLUSTER = JSON.stringify({ name: 'b', members: MEMBERS.map((name) => ({ name, clientUrl: name })) }, null, 2)
 
-/** The first $FAILURES changes fail with $ERROR. An update of the service $ROLLS_BACK keeps its old image. */
+/**
+ * The first $FAILURES changes fail with $ERROR. An update of the service $ROLLS_BACK keeps its old image.
+ * The image $LACKS_CHECK has no `ok-to-stop`. If $CHECK is set, that command is recorded and exits with it.
+ */
 const FAKE_DOCKER = String.raw`
   set -euo pipefail
   : >changes
@@ -28,7 +31,8 @@ const FAKE_DOCKER = String.raw`
     case "$*" in
       run*'cluster --json') echo "$CLUSTER" ;;
       run*' cluster '[lr]*) sed 's/.* cluster //' <<<"$*" >>changes ;;
-      run*readyz*) if [[ -e fetch.js ]]; then "$NODE" -r ./fetch.js -e "$last"; fi ;;
+      run*' cluster --help') [[ $* == *" $LACKS_CHECK"[@\ ]* ]] || echo ok-to-stop ;;
+      run*' cluster ok-to-stop --wait') [[ -z $CHECK ]] || { sed 's/ cluster .*//' <<<"$*" | tail -1 >>changes; return "$CHECK"; } ;;
       run*) ;;
       'secret inspect'*) [[ -e $last ]] ;;
       'secret create'*) cat >"$3" ;;
@@ -55,7 +59,7 @@ function run(commands: string, settings: Readonly<Record<string, string>> = {}):
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-swarm-'))
   onTestFinished(() => rmSync(cwd, { recursive: true }))
   const defaults = { FUNCTIONS, CLUSTER, QUORATE_IMAGE: 'new', FAILURES: '0', ERROR: OUT_OF_SEQUENCE, ROLLS_BACK: '' }
-  const env = { PATH: process.env['PATH'], ...defaults, ...settings }
+  const env = { PATH: process.env['PATH'], CHECK: '', LACKS_CHECK: 'no-image', ...defaults, ...settings }
   const { status, stderr } = spawnSync('bash', ['--norc', '-c', FAKE_DOCKER + commands], { cwd, env, encoding: 'utf8' })
   const changes = readFileSync(join(cwd, 'changes'), 'utf8').split('\n').filter(Boolean)
   return { status, stderr, changes, targets: changes.map((line) => line.split(' ').at(-1)) }
@@ -71,27 +75,23 @@ test.each([
   for (const change of changes) expect(change).toContain(' --with-registry-auth ')
 })
 
-test.each(['upgrade', 'redeploy'])(
-  '%s waits for a member that is not ready before it takes the next zone',
-  (command) => {
-    const FETCH = `globalThis.fetch = async (url) => Response.json({ detail: 'resyncing' }, {
-    status: url === 'a.10/readyz?quorum=true&complete=true' && !fs.existsSync('asked') ? 503 : 200,
-  })
-  process.on('exit', (code) => ['asked', 'changes'].forEach((file) => fs.appendFileSync(file, code ? 'unready\\n' : 'ready\\n')))`
-    const settings = { FETCH, NODE: process.execPath, QUORATE_ZONES: 'a b' }
-    expect(run(`echo "$FETCH" >fetch.js; ${command}`, settings)).toMatchObject({
-      status: 0,
-      stderr: 'Waiting for a.10: resyncing\n',
-      targets: [
-        expect.stringContaining('quorate-a'),
-        'unready',
-        'ready',
-        expect.stringContaining('quorate-b'),
-        'ready',
-      ],
-    })
-  },
-)
+test.each([
+  ['upgrade', '_node'],
+  ['redeploy', ''],
+])('%s takes the next zone only after ok-to-stop has succeeded', (command, suffix) => {
+  const [a, b] = ['a', 'b'].map((zone) => `quorate-${zone}${suffix}`)
+  expect(run(command, { CHECK: '0', QUORATE_ZONES: 'a b' })).toMatchObject({ status: 0, targets: [a, 'new', b, 'new'] })
+  expect(run(command, { CHECK: '1' })).toMatchObject({ status: 1, targets: [a, 'new'] })
+})
+
+test('a rollback to an image without ok-to-stop checks with an image that has it, and stops if there is none', () => {
+  const settings = { CHECK: '0', LACKS_CHECK: 'new', QUORATE_ZONES: 'a' }
+  const withPrevious = run('echo new@sha256:2 old@sha256:1 >quorate-a_node.image; ready', settings)
+  expect(withPrevious).toMatchObject({ status: 0, targets: ['old@sha256:1'] })
+  const without = run('echo new@sha256:2 >quorate-a_node.image; ready', settings)
+  expect(without).toMatchObject({ status: 1, changes: [] })
+  expect(without.stderr).toContain('No image')
+})
 
 test('retry gives up after ten attempts with the error and status of docker', () => {
   const { status, stderr, changes } = run('retry docker node update host-1', { FAILURES: '99' })
