@@ -97,7 +97,7 @@ test.each([
   ['GET b k', '"quorate get"'],
   ['clustr', 'Did you mean cluster?'],
   ['cluster decommission a', '"quorate cluster leave <member>"'],
-  ['cluster leve a', 'are status, plan, leave, remove, replace, cancel, set'],
+  ['cluster leve a', 'are status, ok-to-stop, plan, leave, remove, replace, cancel, set'],
   ['bucket create carts', '"quorate bucket <bucket> n=3" creates'],
   ['get k', 'Usage: quorate get [options] <bucket> <key>'],
   ['get b k --port 7490', '--url host:port names the node'],

@@ -127,7 +127,7 @@ test('a progress bar escapes its text', async () => {
 
 test('JSON on a terminal keeps its meaning', async () => {
   node = await fakeNode(success)
-  const { stdout } = await runCli(['hints', '--json', '--url', node.url], { terminal: true })
+  const { stdout } = await runCli(['ring', '--json', '--url', node.url], { terminal: true })
   expect(JSON.parse(stdout)).toEqual({ ...everything, warnings: [] })
 })
 
