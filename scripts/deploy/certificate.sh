@@ -27,5 +27,5 @@ key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -pkeyopt ec_param_enc:named_cur
 [[ -e $ca ]] || openssl req -x509 "${key[@]}" -days 3650 -subj '/CN=Quorate CA' -addext keyUsage=critical,keyCertSign \
   -keyout $ca_key -out $ca
 openssl req -x509 "${key[@]}" -days 365 -subj /CN=quorate -CA $ca -CAkey $ca_key -addext "subjectAltName=${names#,}" \
-  -addext basicConstraints=CA:FALSE -keyout $cert_key -out $cert
+  -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=serverAuth -keyout $cert_key -out $cert
 echo "Wrote $cert and $cert_key. Clients need $ca." >&2

@@ -20,6 +20,8 @@ test('a renewed certificate has the new names and the first authority', () => {
   expect(issue(folder, 'db1', '*.peers.example', '127.0.0.1').status).toBe(0)
   expect(read(folder, 'cert.pem').subjectAltName).toBe('DNS:db1, DNS:*.peers.example, IP Address:127.0.0.1')
   expect(read(folder, 'cert.pem').verify(authority.publicKey)).toBe(true)
+  // Apple's systems refuse a certificate without the usage serverAuth (RFC 5280, section 4.2.1.12).
+  expect(read(folder, 'cert.pem').keyUsage).toEqual(['1.3.6.1.5.5.7.3.1'])
   expect(statSync(join(folder, 'ca-key.pem')).mode & 0o777).toBe(0o600)
 })
 

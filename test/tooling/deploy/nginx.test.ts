@@ -134,6 +134,12 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     expect((await ask('GET', '/v1/kv/large/k?timeout=60s')).body.length).toBe(value.length)
   })
 
+  test('passes on the largest transaction', async () => {
+    await ask('PUT', '/v1/buckets/accounts', '{"conflict":"atomic"}')
+    const body = JSON.stringify({ ops: [{ op: 'put', key: 'k', text: 'v' }] }).padEnd(32 * 1024 * 1024)
+    expect((await ask('POST', '/v1/transactions/accounts?timeout=60s', body)).status).toBe(200)
+  })
+
   test('has a read timeout above the longest wait that a node accepts', async () => {
     const seconds = Number(/proxy_read_timeout (\d+)s;/.exec(CONFIG)?.[1])
     expect((await ask('GET', `/v1/kv/polls/k/watch?wait=${seconds}`)).status).toBe(400)
