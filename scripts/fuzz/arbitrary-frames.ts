@@ -278,6 +278,7 @@ const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('progress' as const) }),
   fc.record({ type: fc.constant('placements' as const) }),
   fc.record({ type: fc.constant('stalls' as const) }),
+  fc.record({ type: fc.constant('tokens' as const) }),
   fc.record({
     type: fc.constant('repair-switches' as const),
     handoff: fc.boolean(),
@@ -584,6 +585,7 @@ const reply: Arbitrary<Reply> = fc.oneof(
     resyncing: fc.boolean(),
   }),
   fc.record({ type: fc.constant('intent' as const), others: fc.array(label, { maxLength: 3 }) }),
+  fc.record({ type: fc.constant('tokens' as const), digest: orNull(label), isStale: fc.boolean() }),
   fc.record({ type: fc.constant('hint-targets' as const), targets: fc.subarray(['node-0', 'node-1']) }),
   fc.record({ type: fc.constant('partition-clocks' as const), clocks: fc.array(orNull(binary), { maxLength: 3 }) }),
   fc.record({ type: fc.constant('size' as const), keys: amount, bytes: amount, partitions: fc.nat() }),

@@ -9,6 +9,8 @@
 # A transaction counts as a request, and so does each operation of a batch, and a batch that fails as a whole. A batch's duration grows with
 # its size, so its operations are timed instead, except in large batches and those of low priority.
 #
+# Listings and deletions by prefix count for failures but not for latency. They scan many keys, and those of a backup give way on purpose.
+#
 # A Redis command on keys counts for both. It is slow from 250 ms on, because a node holds a repeated `SET NX` for 100 ms on purpose.
 
 groups:
@@ -110,78 +112,78 @@ groups:
             or increase(quorate_redis_command_duration_seconds_count{result="failed"}[3d]))
       - record: quorate:slow:ratio_rate5m
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[5m])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv/:bucket|transactions)/.*", le="0.1"}[5m])
             or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[5m])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[5m]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[5m])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[5m])
             or rate(quorate_batch_operation_duration_seconds_count[5m])
             or rate(quorate_redis_command_duration_seconds_count[5m]))
       - record: quorate:slow:ratio_rate30m
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[30m])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv/:bucket|transactions)/.*", le="0.1"}[30m])
             or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[30m])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[30m]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[30m])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[30m])
             or rate(quorate_batch_operation_duration_seconds_count[30m])
             or rate(quorate_redis_command_duration_seconds_count[30m]))
       - record: quorate:slow:ratio_rate1h
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[1h])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv/:bucket|transactions)/.*", le="0.1"}[1h])
             or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[1h])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[1h]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1h])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[1h])
             or rate(quorate_batch_operation_duration_seconds_count[1h])
             or rate(quorate_redis_command_duration_seconds_count[1h]))
       - record: quorate:slow:ratio_rate2h
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[2h])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv/:bucket|transactions)/.*", le="0.1"}[2h])
             or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[2h])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[2h]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[2h])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[2h])
             or rate(quorate_batch_operation_duration_seconds_count[2h])
             or rate(quorate_redis_command_duration_seconds_count[2h]))
       - record: quorate:slow:ratio_rate6h
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[6h])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv/:bucket|transactions)/.*", le="0.1"}[6h])
             or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[6h])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[6h]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[6h])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[6h])
             or rate(quorate_batch_operation_duration_seconds_count[6h])
             or rate(quorate_redis_command_duration_seconds_count[6h]))
       - record: quorate:slow:ratio_rate1d
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[1d])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv/:bucket|transactions)/.*", le="0.1"}[1d])
             or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[1d])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[1d]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1d])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[1d])
             or rate(quorate_batch_operation_duration_seconds_count[1d])
             or rate(quorate_redis_command_duration_seconds_count[1d]))
       - record: quorate:slow:ratio_rate3d
         expr: >-
-          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv|transactions)/.*", le="0.1"}[3d])
+          1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/(kv/:bucket|transactions)/.*", le="0.1"}[3d])
             or rate(quorate_batch_operation_duration_seconds_bucket{le="0.1"}[3d])
             or rate(quorate_redis_command_duration_seconds_bucket{le="0.25"}[3d]))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[3d])
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[3d])
             or rate(quorate_batch_operation_duration_seconds_count[3d])
             or rate(quorate_redis_command_duration_seconds_count[3d]))
       - record: quorate:slow:increase1h
         expr: >-
-          quorate:slow:ratio_rate1h * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1h])
+          quorate:slow:ratio_rate1h * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[1h])
             or increase(quorate_batch_operation_duration_seconds_count[1h])
             or increase(quorate_redis_command_duration_seconds_count[1h]))
       - record: quorate:slow:increase6h
         expr: >-
-          quorate:slow:ratio_rate6h * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[6h])
+          quorate:slow:ratio_rate6h * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[6h])
             or increase(quorate_batch_operation_duration_seconds_count[6h])
             or increase(quorate_redis_command_duration_seconds_count[6h]))
       - record: quorate:slow:increase1d
         expr: >-
-          quorate:slow:ratio_rate1d * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[1d])
+          quorate:slow:ratio_rate1d * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[1d])
             or increase(quorate_batch_operation_duration_seconds_count[1d])
             or increase(quorate_redis_command_duration_seconds_count[1d]))
       - record: quorate:slow:increase3d
         expr: >-
-          quorate:slow:ratio_rate3d * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv|transactions)/.*"}[3d])
+          quorate:slow:ratio_rate3d * sum(increase(quorate_http_request_duration_seconds_count{route=~"/v1/(kv/:bucket|transactions)/.*"}[3d])
             or increase(quorate_batch_operation_duration_seconds_count[3d])
             or increase(quorate_redis_command_duration_seconds_count[3d]))
 
@@ -457,6 +459,15 @@ groups:
           summary: 'The clock of {{ $labels.node }} is off by {{ $value | humanizeDuration }}; at 500ms the node stops serving'
           do: 'Check time synchronization on that host.'
           manual: docs/internals/architecture.md#one-clock-is-wrong
+      - alert: QuorateTokensDiffer
+        expr: >-
+          max(quorate_tokens_differ) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The members have different tokens, or one cannot load its auth file, so a revoked token may still work'
+          do: 'Run quorate cluster to see which members differ, and give all of them the same auth file.'
+          manual: docs/operations/monitoring.md#findings
       - alert: QuorateCertificateExpiring
         expr: >-
           (quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 86400) * on (instance) group_left (node) quorate_build_info

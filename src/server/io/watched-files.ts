@@ -67,6 +67,11 @@ export class WatchedFiles<T> {
     return this.#value
   }
 
+  /** Whether the files have a problem, so that `value` comes from their earlier contents. */
+  get isStale(): boolean {
+    return this.#contents === null
+  }
+
   /** Polls until `stop`. It does not keep the process alive. */
   watch(listener: FileListener<T>): void {
     const poll = async (): Promise<void> => {

@@ -8,10 +8,12 @@ import {
   HASH,
   INTEGER,
   KEY,
+  LABEL,
   listOf,
   type Message,
   NAME,
   nullable,
+  type ObjectOf,
   oneOf,
   optional,
   tuple,
@@ -118,6 +120,18 @@ export const STALLS = {
     findings: optional(listOf(FINDING)),
   },
 }
+
+/** Asks which tokens the receiver accepts (node/status/token-comparison.ts). */
+export const TOKENS = {
+  request: {},
+  reply: {
+    /** One digest of all tokens, with their names and scopes. Null if the node has no auth file. */
+    digest: nullable(LABEL),
+    /** Whether the auth file cannot be loaded, so that the tokens are those of an earlier version of it. */
+    isStale: BOOLEAN,
+  },
+}
+export type TokenState = ObjectOf<typeof TOKENS.reply>
 
 const NAMES = listOf(tuple({ actor: HASH, member: NAME, number: INTEGER }))
 

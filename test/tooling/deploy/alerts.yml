@@ -76,6 +76,20 @@ tests:
     alert_rule_test:
       - { alertname: QuorateSlowFast, eval_time: 10m }
 
+  - name: the slow pages of a backup are most of the requests
+    interval: 1m
+    input_series:
+      - series: quorate_http_request_duration_seconds_count{instance="a", route="/v1/kv/:bucket", class="2xx"}
+        values: 0+60x10
+      - series: quorate_http_request_duration_seconds_bucket{instance="a", route="/v1/kv/:bucket", class="2xx", le="0.1"}
+        values: 0x10
+      - series: quorate_http_request_duration_seconds_count{instance="a", route="/v1/kv/:bucket/:key", class="2xx"}
+        values: 0+6x10
+      - series: quorate_http_request_duration_seconds_bucket{instance="a", route="/v1/kv/:bucket/:key", class="2xx", le="0.1"}
+        values: 0+6x10
+    alert_rule_test:
+      - { alertname: QuorateSlowFast, eval_time: 10m }
+
   - name: a quarter of the transactions fail, and are slow
     interval: 1m
     input_series:
@@ -483,6 +497,22 @@ tests:
               summary: 12 partitions have several replicas on one host
               do: Run quorate cluster. Its warning says whether hosts or zones are missing.
               manual: docs/operations/production.md#replicas-and-hosts
+
+  - name: tokens differ for three minutes, and later for good
+    interval: 1m
+    input_series:
+      - { series: 'quorate_tokens_differ{instance="a"}', values: 1x3 0x5 1x10 }
+    alert_rule_test:
+      - { alertname: QuorateTokensDiffer, eval_time: 3m }
+      - { alertname: QuorateTokensDiffer, eval_time: 14m }
+      - alertname: QuorateTokensDiffer
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: The members have different tokens, or one cannot load its auth file, so a revoked token may still work
+              do: Run quorate cluster to see which members differ, and give all of them the same auth file.
+              manual: docs/operations/monitoring.md#findings
 
   - name: one clock is 300 ms off and another 200 ms
     interval: 1m

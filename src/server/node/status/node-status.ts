@@ -44,6 +44,7 @@ import { pollStalls, progressOf, withBootstrapping, withBootstrappingReplicas } 
 import { overviewOf } from './overview.ts'
 import { publicStats } from './public-stats.ts'
 import { FirstQuorum, whyIncomplete, whyNoQuorum } from './readiness.ts'
+import { TOKEN_CHECK_MS } from './token-comparison.ts'
 import { waitsOf } from './waits.ts'
 
 const REMOVED_LISTED_MAX = 100
@@ -64,7 +65,10 @@ export class NodeStatus implements StatusApi {
     this.#options = options
     this.#lifecycle = lifecycle
     this.#firstQuorum = new FirstQuorum(lifecycle)
-    lifecycle.onServing((components) => this.#startEventLog(components))
+    lifecycle.onServing((components) => {
+      this.#startEventLog(components)
+      if (options.tokens) lifecycle.background.every('tokens', TOKEN_CHECK_MS, () => components.tokenComparison.check())
+    })
   }
 
   #startEventLog(components: Components): void {

@@ -35,6 +35,7 @@ export function publicStats(components: Components, lifecycle: LifecycleState, b
     clock: { offsetMs: lifecycle.clockWatch.offsetMs },
     partitionsSharingHost: components.sharedHosts().partitions,
     unacceptedLosses: components.losses.open.length,
+    tokensDiffer: components.tokenComparison.findings.length > 0,
     history: historyLimits(components).map((limit) => pick(limit, 'name', 'used', 'max')),
     requestsInFlight: lifecycle.inFlight,
   }

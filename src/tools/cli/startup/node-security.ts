@@ -1,23 +1,31 @@
 // Loads a node's auth file and certificate, and follows changes to them. A node does not start with files that it
 // cannot use. Once it runs, it keeps the last good ones and logs an error every minute until they are fixed.
 
+import { hash } from 'node:crypto'
 import { stat } from 'node:fs/promises'
 import type { Settings } from '../../../support/config/settings.ts'
 import { type Certificate, isWorse, parseCertificate, whyInvalid } from '../../../server/io/certificate.ts'
 import { WatchedFiles } from '../../../server/io/watched-files.ts'
 import { AccessControl } from '../../../server/service/access-control.ts'
 import { AuditLog } from '../../../server/service/audit-log.ts'
+import type { TokenState } from '../../../support/protocol/status-messages.ts'
 import type { Logger } from '../../../support/telemetry/log.ts'
 import { hashToken, parseAuthFile, type TokenEntry } from './auth-file.ts'
 
 export interface NodeSecurity {
   readonly access: AccessControl
+  readonly tokens: () => TokenState
   /** The current certificate for the client ports. Null without TLS. */
   readonly certificate: (() => Certificate) | null
   stop(): void
 }
 
 type SecuritySettings = Pick<Settings, 'authFile' | 'tlsCert' | 'tlsKey' | 'slowMs' | 'logLevel'>
+
+interface AuthFile {
+  readonly entries: readonly TokenEntry[]
+  readonly digest: string
+}
 
 const NOTHING = Buffer.alloc(0)
 
@@ -27,9 +35,12 @@ export async function loadSecurity(settings: SecuritySettings, logger: Logger, p
   const tokens =
     authFile === null
       ? null
-      : await WatchedFiles.open({
+      : await WatchedFiles.open<AuthFile>({
           paths: [authFile],
-          parse: ([content = NOTHING]) => parseAuthFile(content, authFile),
+          parse: ([content = NOTHING]) => {
+            const entries = parseAuthFile(content, authFile)
+            return { entries, digest: digestOf(entries) }
+          },
           pollMs,
         })
   const pair =
@@ -53,6 +64,7 @@ export async function loadSecurity(settings: SecuritySettings, logger: Logger, p
   if (tokens !== null) followTokens(tokens, access, logger)
   return {
     access,
+    tokens: () => ({ digest: tokens?.value.digest ?? null, isStale: tokens?.isStale ?? false }),
     certificate: pair && (() => pair.value),
     stop: () => {
       tokens?.stop()
@@ -61,8 +73,14 @@ export async function loadSecurity(settings: SecuritySettings, logger: Logger, p
   }
 }
 
-function followTokens(file: WatchedFiles<TokenEntry[]>, access: AccessControl, logger: Logger): void {
-  const onChange = (tokens: readonly TokenEntry[]): void => {
+/** Depends neither on the order of the tokens and their scopes, nor on when they were created. */
+function digestOf(entries: readonly TokenEntry[]): string {
+  const lines = entries.map((entry) => JSON.stringify([entry.name, entry.hash, [...new Set(entry.scopes)].sort()]))
+  return hash('sha256', lines.sort().join('\n'), 'base64url')
+}
+
+function followTokens(file: WatchedFiles<AuthFile>, access: AccessControl, logger: Logger): void {
+  const onChange = ({ entries: tokens }: AuthFile): void => {
     access.setTokens(tokens)
     if (tokens.length > 0) logger.info({ tokens: tokens.length }, 'loaded the auth file')
     else logger.warn({}, 'the auth file has no tokens, so every client is refused. Add one with "quorate token create"')
