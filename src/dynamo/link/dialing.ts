@@ -7,13 +7,18 @@ import type { Clock, Timer } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { HelloFrame } from '../../support/protocol/messages.ts'
 import { Backoff } from './backoff.ts'
-import { type JoinProblem, OWN_ADDRESS, UNRESOLVED } from './join-problems.ts'
+import { type JoinProblem, MEMBER_AT_OWN_ADDRESS, MEMBER_UNRESOLVED, OWN_ADDRESS, UNRESOLVED } from './join-problems.ts'
 import type { LinkSettings } from './settings.ts'
 
 export type DialOutcome =
   | { readonly kind: 'open'; readonly found: string }
   | { readonly kind: 'self' }
   | { readonly kind: 'failed'; readonly problem: JoinProblem | null }
+
+export interface FailedDial {
+  readonly address: string
+  readonly problem: JoinProblem
+}
 
 export interface DialingOptions {
   readonly clock: Clock
@@ -57,6 +62,8 @@ interface Target {
   attempt: number
   /** How long the last attempt took to fail. */
   failedAfterMs: number
+  /** Why the last attempt at the listed address failed, since the member was last linked. Null if that is unknown. */
+  failure: FailedDial | null
   busy: boolean
   timer: Timer | null
 }
@@ -126,6 +133,10 @@ export class Dialing implements SeedAnswers {
     return this.#problems.values().find(({ problem }) => problem.isRefusal)?.sentence ?? null
   }
 
+  failureOf(member: string): FailedDial | null {
+    return this.#targets.get(member)?.failure ?? null
+  }
+
   get haveBeenTried(): boolean {
     if (this.#options.seeds.length === 0) return true
     return this.#hasResolved && this.#seeds.values().every((seed) => seed.lastOutcome !== null || hasAnswered(seed))
@@ -162,6 +173,7 @@ export class Dialing implements SeedAnswers {
     target.storage = storage
     target.backoff.reset()
     target.attempt = 0
+    target.failure = null
     if (address !== '')
       target.addresses = [address, ...target.addresses.filter((known) => known !== address)].slice(0, LEARNED_MAX)
   }
@@ -211,6 +223,7 @@ export class Dialing implements SeedAnswers {
         storage: null,
         attempt: 0,
         failedAfterMs: 0,
+        failure: null,
         busy: false,
         timer: null,
       }
@@ -242,6 +255,10 @@ export class Dialing implements SeedAnswers {
       target.busy = false
       if (outcome.kind === 'open') target.backoff.reset()
       else target.failedAfterMs = this.#options.clock.monotonic() - startedAt
+      if (address === target.listed && !this.#options.linked(member)) {
+        const problem = problemOfMember(outcome)
+        target.failure = problem && { address, problem }
+      }
     }
     this.dialMissing()
   }
@@ -344,6 +361,12 @@ export class Dialing implements SeedAnswers {
     this.#problems.set(address, { sentence, problem, since })
     if (problem.isMisconfigured || now - since >= settings.seedIntervalMs) onPersistentProblem(sentence, problem)
   }
+}
+
+function problemOfMember(outcome: DialOutcome): JoinProblem | null {
+  if (outcome.kind === 'open') return null
+  if (outcome.kind === 'self') return MEMBER_AT_OWN_ADDRESS
+  return outcome.problem === UNRESOLVED ? MEMBER_UNRESOLVED : outcome.problem
 }
 
 function hasAnswered({ storage, lastOutcome }: Seed): boolean {

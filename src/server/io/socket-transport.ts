@@ -129,7 +129,9 @@ export class SocketTransport implements Transport {
     if (isIP(host) === 0 && !URL.canParse(`http://${joinAddress(host, port)}`))
       throw new QuorateError('unreachable', `${address} is not a valid address`)
     const socket = connect({ host, port, lookup: this.#lookupOf(host), ...SOCKET_OPTIONS }).on('error', () => {})
-    const tooLate = setTimeout(() => socket.destroy(new Error(`not connected within ${timeoutMs} ms`)), timeoutMs)
+    let isResolving = isIP(host) === 0
+    socket.once('lookup', () => (isResolving = false))
+    const tooLate = setTimeout(() => socket.destroy(timeoutError(isResolving, timeoutMs)), timeoutMs)
     try {
       const key = this.#ownKey
       const response = await upgrade(socket, {
@@ -228,6 +230,12 @@ function upgrade(socket: Socket, headers: OutgoingHttpHeaders): Promise<Incoming
       .on('error', reject)
       .end()
   })
+}
+
+/** A lookup that is still running gets the code with which the resolver would give up later. */
+function timeoutError(isResolving: boolean, timeoutMs: number): Error {
+  if (!isResolving) return new Error(`not connected within ${timeoutMs} ms`)
+  return Object.assign(new Error(`the host name was not resolved within ${timeoutMs} ms`), { code: 'EAI_AGAIN' })
 }
 
 function upgradeResponse(reply: string | null): string {

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { Dialing, type DialOutcome } from '../../../src/dynamo/link/dialing.ts'
+import { MEMBER_AT_OWN_ADDRESS, MEMBER_UNRESOLVED, UNRESOLVED } from '../../../src/dynamo/link/join-problems.ts'
 import { DEFAULT_LINK_SETTINGS } from '../../../src/dynamo/link/settings.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
@@ -12,6 +13,8 @@ class Seeker {
   readonly nodes = new Map<string, string>()
   readonly linked = new Set<string>()
   readonly asked: string[] = []
+  /** The outcome at an address where no node answers. */
+  failure: DialOutcome = { kind: 'failed', problem: null }
   readonly dialing: Dialing
 
   constructor(seeds: readonly string[]) {
@@ -32,7 +35,7 @@ class Seeker {
       linked: (member) => this.linked.has(member),
       dial: (address): Promise<DialOutcome> => {
         const found = this.nodes.get(address)
-        if (found === undefined) return Promise.resolve({ kind: 'failed', problem: null })
+        if (found === undefined) return Promise.resolve(this.failure)
         this.linked.add(found)
         this.dialing.learn(found, `${found}:7481`)
         return Promise.resolve({ kind: 'open', found })
@@ -77,4 +80,19 @@ describe('seeds', () => {
     await seeker.time.runFor(1000)
     expect([...seeker.linked]).toEqual(['one'])
   })
+})
+
+test("the reason of a member's last failed dial is kept until it links", async () => {
+  const seeker = new Seeker([])
+  seeker.nodes.set('10.0.0.7:7481', 'one')
+  seeker.failure = { kind: 'failed', problem: UNRESOLVED }
+  seeker.dialing.start()
+  await seeker.time.runFor(2000)
+  expect(seeker.dialing.failureOf('one')).toEqual({ address: 'one:7481', problem: MEMBER_UNRESOLVED })
+  seeker.failure = { kind: 'self' }
+  await seeker.time.runFor(2000)
+  expect(seeker.dialing.failureOf('one')?.problem).toBe(MEMBER_AT_OWN_ADDRESS)
+  seeker.nodes.set('one:7481', 'one')
+  await seeker.time.runFor(2000)
+  expect(seeker.dialing.failureOf('one')).toBeNull()
 })

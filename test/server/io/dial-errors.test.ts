@@ -1,10 +1,13 @@
-// The real transport's errors, as a node explains them for an address of --join.
+// The real transport's errors, as a node explains them for an address of --join or of a member.
 
+import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { SocketTransport } from '../../../src/server/io/socket-transport.ts'
-import { connectProblem } from '../../../src/dynamo/link/join-problems.ts'
+import { connectProblem, UNRESOLVED } from '../../../src/dynamo/link/join-problems.ts'
+
+vi.mock('node:dns/promises', () => ({ lookup: vi.fn() }))
 
 test.each([
   ['HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n', 'answers HTTP like a client port'],
@@ -15,4 +18,14 @@ test.each([
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
   const problem = await new SocketTransport().connect(address, 30_000).catch(connectProblem)
   expect(problem).toEqual({ text: expect.stringContaining(words) as string, isMisconfigured: true })
+})
+
+test.each(['ENOTFOUND', 'EAI_AGAIN'])('a lookup that fails with %s is named as such', async (code) => {
+  vi.mocked(lookup).mockRejectedValue(Object.assign(new Error(code), { code }))
+  expect(await new SocketTransport().connect('db1.invalid:7481', 30_000).catch(connectProblem)).toBe(UNRESOLVED)
+})
+
+test('a lookup that outlasts the dial is not blamed on the network', async () => {
+  vi.mocked(lookup).mockReturnValue(new Promise(() => {}))
+  expect(await new SocketTransport().connect('db1.invalid:7481', 10).catch(connectProblem)).toBe(UNRESOLVED)
 })

@@ -1,10 +1,11 @@
-// Words the advice on members that no node reaches. If a removal would leave fewer members than a bucket's n, the
+// Words the advice on members that no node reaches. If a removal would leave fewer hosts than a bucket's n, the
 // advice names a replacement first.
 
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 import { factorsToPlanFor } from './bucket-listing.ts'
 import { andItsZone } from './ring-members.ts'
+import { hostsDespite } from './shared-hosts.ts'
 
 /** The words that follow a command in the advice, by whether it needs `--force`. */
 const FORCE = {
@@ -27,16 +28,20 @@ export function adviceOnDead(parts: StorageLayer & ControlPlane, dead: readonly 
   if (!table) return removal
   const { leaving, layout } = table.transitions
   const staying = table.names.filter((name) => !leaving.includes(name))
-  const left = staying.filter((name) => !dead.includes(name)).length
+  const left = staying.filter((name) => !dead.includes(name))
+  const hosts = hostsDespite(dead, table.members)
+  const countHosts = (names: readonly string[]): number => new Set(names.map((name) => hosts.get(name))).size
   const n = Math.max(...factorsToPlanFor(parts))
   // The removal of a joining node only undoes its join, and a leaving member needs no successor.
   const losesMember = layout.ringMembers.some(({ name }) => dead.includes(name) && staying.includes(name))
-  if (left >= n || !losesMember) return removal
+  const losesNeededHost = countHosts(left) < Math.min(n, countHosts(staying))
+  if (!losesMember || (left.length >= n && !losesNeededHost)) return removal
+  const lacking = left.length < n ? 'members' : 'hosts'
   const route = `POST /v1/cluster/members/${member}`
   return [
     `${start} replace it: run "quorate cluster replace ${member} --with <new>"${FORCE[force]}.`,
     `Then start a node under the new name, with --join${andItsZone(layout.ringMembers)}.`,
-    `To go on with fewer members than the n=${n} of buckets, remove it instead: run "quorate cluster remove ${member}"${force === 'no' ? '' : ' in the same way'}.`,
+    `To go on with fewer ${lacking} than the n=${n} of buckets, remove it instead: run "quorate cluster remove ${member}"${force === 'no' ? '' : ' in the same way'}.`,
     `Over HTTP, send ${route}/replace with the body {"with":"<new>"}, or ${route}/remove${force === 'no' ? '' : ', with "force":true in the body for --force'}.`,
   ].join(' ')
 }

@@ -2,9 +2,10 @@
 
 import { expect, test } from 'vitest'
 import { ALL_BUCKETS, type Finding, type MayName, NO_BUCKET } from '../../../../../src/core/findings.ts'
+import type { NodeOptions } from '../../../../../src/server/node/options.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import type { ClusterStatus } from '../../../../../src/support/schemas/status.ts'
-import { BUCKET, nodeOf, Scenario } from '../scenario.ts'
+import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
 
 function statusAt({ cluster }: Scenario, host: Host, mayName: MayName = ALL_BUCKETS): Promise<ClusterStatus> {
   return cluster.time.runToCompletion(nodeOf(host).status.pollCluster(mayName))
@@ -88,4 +89,27 @@ test('a stall reaches no reader with a name that it may not see', async () => {
   }
   const [found] = await findingsAt(s, hosts.asker)
   expect([found?.code, found?.members, found?.message.includes(BUCKET)]).toEqual(['no-space', [s.r1.name], true])
+})
+
+test.for<[string, Partial<NodeOptions>, string]>([
+  ['--cluster', { clusterName: 'other' }, 'the cluster names differ'],
+  ['--secret', { secrets: ['another secret'] }, 'the secrets differ'],
+])('a member with a wrong %s is named as such at both ends, and no removal is advised', async ([, wrong, cause]) => {
+  const s = await Scenario.begin({ nodes: 3 })
+  const { attributes } = s.r2
+  await s.kill(s.r2)
+  configure(s.r2, wrong)
+  s.cluster.start(s.r2)
+  await s.cluster.time.runFor(10_000)
+  for (const host of [s.r0, s.r2]) {
+    const [found] = await findingsAt(s, host)
+    expect(found?.advice).toContain(cause)
+    expect(found?.advice).not.toMatch(/quorate cluster|firewall|repair the network/)
+  }
+  s.cluster.crash(s.r2, 'reset', true)
+  await s.cluster.time.runFor(10_000)
+  expect((await findingsAt(s, s.r0))[0]?.advice).toMatch(/^Start what is down/)
+  s.r2.attributes = attributes
+  await s.restart(s.r2)
+  expect(await findingsAt(s, s.r0)).toEqual([])
 })

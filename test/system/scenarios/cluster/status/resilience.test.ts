@@ -93,6 +93,17 @@ describe('the advice on a dead member', () => {
   })
 
   test.for([
+    ['a host of three', 3, ['node-1', 'node-1.p2'], /replace it: .* fewer hosts than the n=3/],
+    ['a host of four', 4, ['node-1', 'node-1.p2'], /gone for good, remove it/],
+    ['one process of a host', 3, ['node-1.p2'], /gone for good, remove it/],
+  ] as const)('counts hosts for %s', async ([, machines, dead, advice]) => {
+    const s = await Scenario.begin({ nodes: 2 * machines, machines })
+    await s.kill(...dead.map((name) => s.cluster.host(name)))
+    const { findings } = await s.cluster.time.runToCompletion(nodeOf(s.cluster.host('node-0')).status.pollCluster())
+    expect(findings[0]?.advice).toMatch(advice)
+  })
+
+  test.for([
     ['one of three', 3, 1, 'member-unreachable'],
     ['two of three', 3, 2, 'no-quorum'],
     ['two of four while another leaves', 4, 2, 'change-waiting'],
