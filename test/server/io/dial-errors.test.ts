@@ -3,9 +3,15 @@
 import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { freeBasePort } from '../../../scripts/harness/ports.ts'
+import { PeerLinks } from '../../../src/dynamo/link/links.ts'
+import { OsRandom } from '../../../src/server/io/os-random.ts'
+import { endOfTurn, SystemClock } from '../../../src/server/io/system-clock.ts'
 import { SocketTransport } from '../../../src/server/io/socket-transport.ts'
 import { connectProblem, UNRESOLVED } from '../../../src/dynamo/link/join-problems.ts'
+import { recordingLogger } from '../../helpers/recording-logger.ts'
+import { socketHooks } from './socket-hooks.ts'
 
 vi.mock('node:dns/promises', () => ({ lookup: vi.fn() }))
 
@@ -28,4 +34,24 @@ test.each(['ENOTFOUND', 'EAI_AGAIN'])('a lookup that fails with %s is named as s
 test('a lookup that outlasts the dial is not blamed on the network', async () => {
   vi.mocked(lookup).mockReturnValue(new Promise(() => {}))
   expect(await new SocketTransport().connect('db1.invalid:7481', 10).catch(connectProblem)).toBe(UNRESOLVED)
+})
+
+test('a node whose only seed is its own address recognizes itself, so that it can admit the other founders', async () => {
+  const address = `127.0.0.1:${await freeBasePort(1)}`
+  const links = new PeerLinks({
+    clock: new SystemClock(),
+    random: new OsRandom(),
+    transport: new SocketTransport(),
+    logger: recordingLogger(),
+    listenAddress: address,
+    seeds: [address],
+    secrets: [],
+    schedule: endOfTurn,
+  })
+  links.attach(socketHooks('founder', links, new Map()))
+  await links.start()
+  onTestFinished(() => links.close())
+  await vi.waitUntil(() => links.seeds.haveBeenTried, 20_000)
+  expect(links.joinProblems).toEqual([expect.stringContaining("is this node's own address")])
+  expect(links.seeds.haveAllAnswered).toBe(true)
 })
