@@ -163,7 +163,7 @@ function addWatchers(set: MetricSet, stats: WatcherMetrics, responses: Record<Wa
   set.counter('quorate_watch_streams_dropped_total', 'Streams closed because their reader stalled.', stats.dropped)
   set.counter(
     'quorate_watch_responses_total',
-    'Responses to watches and change feeds, which the latency histogram leaves out.',
+    'Responses to watches and change feeds, of which the latency histogram counts only the 500s.',
     Object.entries(responses).flatMap(([kind, counts]) => samplesByClass({ kind }, counts)),
   )
 }

@@ -14,7 +14,11 @@ const APP = { name: 'app', sha256: hashToken('app'), scopes: ['read:*', 'write:c
 async function load(text: string) {
   const authFile = join(scratchDirectory(), 'auth.json')
   writeFileSync(authFile, text)
-  const security = await loadSecurity({ authFile, tlsCert: null, tlsKey: null }, recordingLogger(), 5)
+  const security = await loadSecurity(
+    { authFile, tlsCert: null, tlsKey: null, slowMs: 0, logLevel: 'info' },
+    recordingLogger(),
+    5,
+  )
   onTestFinished(() => security.stop())
   return { authFile, tokens: security.tokens }
 }
