@@ -6,15 +6,15 @@ import { stat } from 'node:fs/promises'
 import type { Settings } from '../../../support/config/settings.ts'
 import { type Certificate, isWorse, parseCertificate, whyInvalid } from '../../../server/io/certificate.ts'
 import { WatchedFiles } from '../../../server/io/watched-files.ts'
+import type { NodeOptions } from '../../../server/node/options.ts'
 import { AccessControl } from '../../../server/service/access-control.ts'
 import { AuditLog } from '../../../server/service/audit-log.ts'
-import type { TokenState } from '../../../support/protocol/status-messages.ts'
 import type { Logger } from '../../../support/telemetry/log.ts'
 import { hashToken, parseAuthFile, type TokenEntry } from './auth-file.ts'
 
 export interface NodeSecurity {
   readonly access: AccessControl
-  readonly tokens: () => TokenState
+  readonly tokens: NonNullable<NodeOptions['tokens']>
   /** The current certificate for the client ports. Null without TLS. */
   readonly certificate: (() => Certificate) | null
   stop(): void

@@ -61,6 +61,6 @@ test('rotations that each take under 15 s are not reported', async () => {
 test('a member of the release before is not asked', async () => {
   const { cluster, after } = await start([NEW, NEW, OLD], LEVEL_OF.tokenDigests - 1)
   expect((await after(30_000)).slice(0, 2).flat()).toEqual([])
-  expect(nodeOf(cluster.hosts[2]).components?.links.counters.received.has('request.tokens')).toBe(false)
-  expect(nodeOf(cluster.hosts[1]).components?.links.counters.received.has('request.tokens')).toBe(true)
+  const wasAsked = cluster.hosts.map(({ node }) => node?.components?.links.counters.received.has('request.tokens'))
+  expect(wasAsked).toEqual([true, true, false])
 })
