@@ -32,7 +32,7 @@ test('a file creates buckets, and later changes only what differs and deletes no
   expect(dry.stdout).toContain('would create "carts": conflict=lww, ttlSeconds=3600, ordered=true\n')
   expect(await listing()).toBe(empty)
   expect(await apply(FILE)).toMatchObject({ status: 0, stdout: dry.stdout.replaceAll('would create', 'created') })
-  expect(await apply(FILE)).toEqual({ status: 0, stdout: '', stderr: '3 of 3 buckets needed no change\n' })
+  expect(await apply(FILE)).toEqual({ status: 0, stdout: '', stderr: '0 of 3 buckets differed from the file\n' })
 
   const { stdout } = await apply({ carts: { ttl: 'none' }, buckets: {} }, ' --json')
   expect(JSON.parse(stdout)).toHaveProperty('buckets', [

@@ -42,6 +42,8 @@ const everything = {
   },
   ...{ keys: [TEXT], preferenceList: [TEXT], failed: [TEXT], away: [TEXT], quorumsAtRisk: 1, replicationFactors: [9] },
   ...{ members: [member], buckets: [member], targets: [member], peers: [member], replicas: [member] },
+  cluster: { members: [member], change: { waitingFor: [TEXT] } },
+  reports: [{ name: TEXT, vitals: { notReady: TEXT, hints: [member] }, progress: { open: 1 } }],
   ...{ change: { joining: [TEXT], waitingFor: [TEXT] }, siblings: [{ version: TEXT, contentType: TEXT, text: TEXT }] },
 }
 
@@ -64,6 +66,7 @@ const COMMANDS = [
   ],
   ...[['bucket'], ['bucket', TEXT, 'n=9'], ['ring'], ['ring', 'b', TEXT], ['hints'], ['repair'], ['cluster']],
   ...[
+    ['cluster', 'ok-to-stop'],
     ['cluster', 'plan', '--leave', TEXT],
     ['cluster', 'remove', TEXT],
     ['cluster', 'leave', `${TEXT}?`],

@@ -45,7 +45,7 @@ export async function applyBuckets(
   }
   const buckets = steps.map(({ name, action, changes }) => ({ name, action, changes }))
   if (node.isJson) await printJson(io, { buckets, dryRun })
-  else printStatus(io, `${steps.length - due.length} of ${counted(steps.length, 'bucket')} needed no change`)
+  else printStatus(io, `${due.length} of ${counted(steps.length, 'bucket')} differed from the file`)
 }
 
 async function plan(node: NodeClient, wanted: readonly WantedBucket[]): Promise<Step[]> {
