@@ -1,9 +1,8 @@
 // An entry's `etag` is a condition for a write, also if the key has no value.
 
 import { expect, test, vi } from 'vitest'
-import { createClient } from '../../../src/clients/client/index.ts'
+import { startCluster } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
-import { problem, RECEIPT, stubNode, success } from './stub-node.ts'
 
 const FAILED = { code: 'precondition-failed', outcome: 'not-applied' }
 
@@ -26,17 +25,17 @@ test.for(['atomic', 'siblings', 'lww'] as const)(
   },
 )
 
-test.for(['eventual', 'strict', 'linearizable'])(
-  'only an eventual condition warns, with a %s receipt',
-  async (kind) => {
-    const failed = problem(412, 'precondition-failed', {}, { 'quorate-receipt': RECEIPT.replace('strict', kind) })
-    await using db = createClient((await stubNode(failed, success(201, 'c', undefined, kind))).url)
-    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
-    await expect(db.bucket('failing').delete('k', { ifMatch: 'x' })).rejects.toMatchObject(FAILED)
-    await db.bucket('passing').set('k', 1, { ifNoneMatch: '*' })
-    const warned = warn.mock.calls.map(
-      ([message]) => /^bucket '(\w+)' has checked a condition/.exec(String(message))?.[1],
-    )
-    expect(warned).toEqual(kind === 'eventual' ? ['failing', 'passing'] : [])
-  },
-)
+test('only a condition with an R or W below a majority warns, also where exact ones are not strict', async () => {
+  const served = await serve('siblings', (await startCluster())[0])
+  const db = served.client({ warnings: true })
+  const quorums = { exact: {}, 'low-r': { r: 1 }, 'low-w': { w: 1 }, failing: { r: 1 } } as const
+  using warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  for (const [name, quorum] of Object.entries(quorums)) {
+    const bucket = await db.cache(name)
+    if (name === 'failing') await expect(bucket.delete('k', { ifMatch: 'x', ...quorum })).rejects.toMatchObject(FAILED)
+    else await bucket.set('k', 1, { ifNoneMatch: '*', ...quorum })
+  }
+  await db.bucket<number>('exact').update('k', (count = 0) => count + 1)
+  const warned = warn.mock.calls.map(([message]) => /^bucket '(.+)' has checked a condition/.exec(String(message))?.[1])
+  expect(warned).toEqual(['low-r', 'low-w', 'failing'])
+})

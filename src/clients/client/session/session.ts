@@ -187,7 +187,7 @@ export class Session {
               .then((failure) => failure ?? send(endpoint, timeoutMs, attempts))
           : send(endpoint, timeoutMs, attempts),
       onFailure: (failure) => {
-        if (failure.code === 'precondition-failed') this.#noteCondition(bucket, parseReceipt(failure.receipt))
+        if (failure.code === 'precondition-failed') this.#noteCondition(operation, parseReceipt(failure.receipt))
         if (failure.code !== 'wrong-bucket-mode') return onFailure?.(failure)
         if (failure.problem?.['configured'] !== true) return 'fail'
         this.settings.noteMode(bucket, failure.problem['conflict'])
@@ -201,7 +201,7 @@ export class Session {
     } finally {
       guard?.end()
     }
-    if ((operation.ifMatch ?? operation.ifNoneMatch) !== undefined) this.#noteCondition(bucket, result.receipt)
+    if ((operation.ifMatch ?? operation.ifNoneMatch) !== undefined) this.#noteCondition(operation, result.receipt)
     const isAtomic = isLinearizable(result)
     if (isAtomic) this.warnings.checkAtomicWrite(operation)
     this.settings.noteAtomic(bucket, isAtomic)
@@ -209,8 +209,11 @@ export class Session {
     return result
   }
 
-  #noteCondition(bucket: string, receipt: Receipt | null): void {
-    if (receipt?.guarantee === 'eventual') this.warnings.inexactCondition(bucket)
+  /** The guarantee alone does not tell: in a bucket that reads one replica, an exact condition is `eventual` too. */
+  #noteCondition({ bucket, r }: Operation, receipt: Receipt | null): void {
+    if (receipt?.guarantee !== 'eventual') return
+    const lowest = Math.min(receipt.required, r === 'one' ? 1 : Number(r) || Infinity)
+    if (2 * lowest <= receipt.n) this.warnings.inexactCondition(bucket)
   }
 
   /** Sends a request that is safe to repeat to any node. `request` gets the time that the attempt has. */
