@@ -366,6 +366,7 @@ export const OverviewJson = Type.Object({
     name: text(),
     vitals: orNull(vitalsJson, 'Null if the member did not answer.'),
     progress: orNull(ProgressJson, 'As in /v1/transfers. Null if the member did not answer.'),
+    complete: Type.Optional(flag('False while it rebuilds or resyncs its data, or if it did not answer.')),
     refused: Type.Optional(listOf(refusedCommandJson, 'The 50 Redis commands that it refused last.')),
   }),
   events: rows(

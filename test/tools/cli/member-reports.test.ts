@@ -10,6 +10,8 @@ interface Script {
   readonly vitals?: Readonly<Record<string, object | null>>
   readonly progressOfB?: object
   readonly cluster?: object
+  /** Absent in the overview of 0.10.0. */
+  readonly complete?: readonly string[]
   /** Replaces the answers of b, by path. */
   readonly b?: Readonly<Record<string, Reply>>
   /** The first answers to `GET /v1/overview`. */
@@ -32,7 +34,12 @@ async function threeMembers(script: Script): Promise<Record<'a' | 'b' | 'c', Fak
     reports: ['a', 'b', 'c'].map((name) => {
       if (script.vitals?.[name] === null) return { name, vitals: null, progress: null }
       const vitals = { notReady: null, unreachable: [], hints: [], ...script.vitals?.[name] }
-      return { name, vitals, progress: { open: 0, leaving: 0, ...(name === 'b' && script.progressOfB) } }
+      return {
+        name,
+        vitals,
+        complete: script.complete?.includes(name),
+        progress: { open: 0, leaving: 0, ...(name === 'b' && script.progressOfB) },
+      }
     }),
   })
   const member = async (name: string): Promise<FakeNode> => {
@@ -92,6 +99,7 @@ test.for<[string, Script]>([
   ['b does not reach c', { vitals: { b: { unreachable: ['c'] } } }],
   ['b is not ready: starting', { vitals: { b: { notReady: 'starting' } } }],
   ['b is still receiving data', { progressOfB: { open: 1 } }],
+  ['c is still receiving data', { complete: ['a', 'b'] }],
   ['b is still handing over data', { progressOfB: { leaving: 1 } }],
   ['a has yet to receive 3 hints', { vitals: { b: { hints: [held('a', 1)] }, c: { hints: [held('a', 2)] } } }],
   ['change is running, and waits for c', { cluster: { change: { waitingFor: ['c'] } } }],
@@ -104,6 +112,12 @@ test.for<[string, Script]>([
   const { status, stdout, stderr } = await runCli(['cluster', 'ok-to-stop', '--json', '--url', a.url])
   expect([status, stderr]).toEqual([1, saying(obstacle)])
   expect(JSON.parse(stdout)).toMatchObject({ ok: false, obstacles: [saying(obstacle)] })
+})
+
+test('ok-to-stop needs only the node at --url if that says who is complete', async () => {
+  const { a, b } = await threeMembers({ complete: ['a', 'b', 'c'] })
+  expect((await runCli(['cluster', 'ok-to-stop', '--url', a.url])).status).toBe(0)
+  expect(b.seen).toEqual([])
 })
 
 test('ok-to-stop sends no token to an advertised address, and fails if nothing answers there', async () => {

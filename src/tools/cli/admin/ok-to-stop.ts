@@ -1,9 +1,8 @@
 // Implements `quorate cluster ok-to-stop`. A node may be stopped if the others can do without it: every member is
 // reachable, ready and complete, no membership change is running or pending, and no hints remain.
 //
-// Invariant: whatever is unknown is an obstacle. The overview of the node at `--url` has all the facts but one: whether a
-// member still resyncs its `memory` buckets after a crash. Only that member's own `/readyz` says so, and therefore each
-// member is probed once the overview shows no obstacle.
+// Invariant: whatever is unknown is an obstacle. The overview of the node at `--url` has all the facts, except that a node
+// of 0.10.0 does not say whether a member is complete. Each member's own `/readyz` is then asked.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
@@ -81,8 +80,9 @@ async function obstaclesNow(context: Context): Promise<readonly string[]> {
   }
   const overview = expectJson(answer, 'reports', node.isJson)
   const cluster = jsonObject(overview.get('cluster'))
-  const reported = [...obstaclesOfMembers(reportsIn(overview)), ...obstaclesOfChanges(cluster)]
-  if (reported.length > 0) return reported
+  const reports = reportsIn(overview)
+  const reported = [...obstaclesOfMembers(reports), ...obstaclesOfChanges(cluster)]
+  if (reported.length > 0 || reports.every(({ state }) => state?.isComplete)) return reported
 
   // The member behind `--url` need not be reachable at the address that it advertises.
   const readyHere = (await node.lookUp(READINESS, 'node'))?.get('node')
@@ -99,7 +99,7 @@ function* obstaclesOfMembers(reports: readonly MemberReport[]): Generator<string
     const unreached = state.unreachable.filter((other) => !silent.includes(other))
     if (unreached.length > 0) yield `${name} does not reach ${unreached.join(', ')}`
     if (state.notReady !== null) yield `${name} is not ready: ${state.notReady}`
-    if (state.incoming > 0) yield `${name} is still receiving data`
+    if (state.incoming > 0 || state.isComplete === false) yield `${name} is still receiving data`
     if (state.outgoing > 0) yield `${name} is still handing over data`
   }
   const held = reports.flatMap(({ state }) => state?.hints ?? [])

@@ -25,6 +25,8 @@ export interface MemberState {
   readonly incoming: number
   /** The partitions that it has yet to hand over or drop. */
   readonly outgoing: number
+  /** Null if the asked node runs 0.10.0, which does not report it. */
+  readonly isComplete: boolean | null
 }
 
 export interface MemberReport {
@@ -67,6 +69,7 @@ function stateOf(report: JsonObject): MemberState | null {
     hints,
     incoming: numberAt(progress, 'open') ?? 0,
     outgoing: numberAt(progress, 'leaving') ?? 0,
+    isComplete: report.has('complete') ? report.get('complete') === true : null,
   }
 }
 

@@ -91,6 +91,23 @@ test('syncs that fail after a crash of all nodes do not keep them unready', asyn
   expect(await reasons(s, 'complete', ...s.cluster.hosts)).toEqual([null, null, null])
 })
 
+test.for(['rebuilding', 'resyncing'])('the overview of another member shows that one is %s', async (state) => {
+  const s = await Scenario.begin(MEMORY)
+  const incomplete = async (): Promise<string[]> => {
+    const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.r1).status.overview())
+    return reports.filter(({ complete }) => !complete).map(({ name }) => name)
+  }
+  await s.write(s.r1, 'tea', { w: 'all' })
+  await s.cluster.time.runFor(3000)
+  expect(await incomplete()).toEqual([])
+  using _ = failSyncs()
+  await s.kill(s.r0)
+  if (state === 'rebuilding') s.r0.disk.wipe()
+  await s.restart(s.r0)
+  await s.reunite()
+  expect(await incomplete()).toEqual([s.r0.name])
+})
+
 test('a rebuild that fails keeps a node unready only while it reaches a complete member', async () => {
   const s = await Scenario.begin({ nodes: 3 })
   using _ = failSyncs()
