@@ -128,7 +128,7 @@ test.each([true, false])(
       operation: 'PUT /v1/buckets/:bucket',
       bucket: 'orders',
       client: '127.0.0.1',
-      ms: expect.any(Number),
+      ms: expect.any(Number) as number,
       requestBytes: '{"ttlSeconds":1}'.length,
       responseBytes: changed.text.length,
     })
