@@ -36,12 +36,8 @@ if (major < MAJOR_MIN) {
   }
   signals.exitOnUnhandledStop()
   if (['import', 'export', 'backup', 'restore'].includes(command)) {
-    const { keepHeapSmall } = await import('./tools/cli/startup/engine-flags.ts')
-    keepHeapSmall()
-  }
-  if (command === 'import' || command === 'restore') {
-    const { sizeYoungGeneration } = await import('./tools/cli/startup/young-generation.ts')
-    sizeYoungGeneration()
+    const { tuneForTransfer } = await import('./tools/cli/startup/transfer-heap.ts')
+    tuneForTransfer()
   }
   const { run } = await import('./tools/cli/program.ts')
   const { finishProcess } = await import('./tools/cli/processes/forced-exit.ts')

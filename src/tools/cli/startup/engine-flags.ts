@@ -98,12 +98,3 @@ function collect(options: object): void {
   }
   collector(options)
 }
-
-/**
- * Limits the growth of the heap, for a command that streams records. V8 lets the heap of a long run grow to twice that
- * of a short one, although the live data is the same. Keeping it small costs about 15 µs per record.
- */
-export function keepHeapSmall(): void {
-  setFlagsFromString('--semi-space-growth-factor=1')
-  setFlagsFromString('--heap-growing-percent=30')
-}
