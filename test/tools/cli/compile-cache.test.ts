@@ -1,6 +1,17 @@
-// In a clone, a node leaves a compile cache for the next node that starts.
+// A node leaves a compile cache for the next node that starts, where only the package's owner can write.
 
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import {
+  cpSync,
+  existsSync,
+  statSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
@@ -40,6 +51,21 @@ it('a node uses the compile cache of an earlier node that was killed', { timeout
   const clone = freshClone()
   expect(FOUND.test(await startedAndKilled(clone))).toBe(false)
   expect(FOUND.test(await startedAndKilled(clone))).toBe(true)
+})
+
+it.each([
+  ['is private to the owner of the package, whatever the umask', 0, 0o700],
+  ['is not written by another user', 1, null],
+])('the cache %s', (_title, uidOffset, mode) => {
+  const clone = freshClone()
+  const program = `
+    import { useCompileCache } from './src/tools/cli/startup/runtime.ts'
+    process.umask(0)
+    process.geteuid = () => process.getuid() + ${uidOffset}
+    useCompileCache()`
+  expect(spawnSync(process.execPath, ['--input-type=module', '-e', program], { cwd: clone }).status).toBe(0)
+  const folder = join(clone, 'node_modules/.cache/quorate')
+  expect(existsSync(folder) ? statSync(folder).mode & 0o777 : null).toBe(mode)
 })
 
 it('a node starts even if the cache cannot be written', { timeout: 120_000 }, async () => {

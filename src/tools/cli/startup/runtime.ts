@@ -1,7 +1,7 @@
 // Tunes the Node process that runs a server: V8 flags and allocator settings, which can be set only at process start,
 // the compile cache and the debugger. The user's own settings take precedence.
 
-import { accessSync, constants } from 'node:fs'
+import { accessSync, constants, mkdirSync, statSync } from 'node:fs'
 // `quorate/testing` loads this file on older releases of Node, where a named import of a newer function fails.
 import nodeModule from 'node:module'
 import { join } from 'node:path'
@@ -84,11 +84,19 @@ export function closeUnrequestedDebugger(): void {
 }
 
 /**
- * Enables the compile cache in a clone, where type stripping takes a third of a command's CPU time. The cache is in
- * `node_modules`, because write access there already allows changing the code; Node's default, the temporary directory,
- * is less protected. `NODE_COMPILE_CACHE` takes precedence. Never throws.
+ * Enables the compile cache. Whoever can write to it can run code, so it is a private folder within the package, whose
+ * owner can change the code anyway; Node's default, the temporary directory, is less protected. Other users get no
+ * cache, because the files that root would leave there keep the owner from updating the package. `NODE_COMPILE_CACHE`
+ * takes precedence. Never throws.
  */
 export function useCompileCache(): void {
-  if (import.meta.filename.endsWith('.ts'))
-    nodeModule.enableCompileCache(join(import.meta.dirname, '../../../../node_modules/.cache/quorate'))
+  const root = join(import.meta.dirname, '../../../..')
+  const folder = join(root, 'node_modules/.cache/quorate')
+  try {
+    if (statSync(root).uid !== process.geteuid?.()) return
+    mkdirSync(folder, { recursive: true, mode: 0o700 })
+    nodeModule.enableCompileCache(folder)
+  } catch {
+    // A read-only package only starts more slowly.
+  }
 }
