@@ -7,7 +7,7 @@ import { isCopy } from '../../core/atomic/register.ts'
 import { MalformedBytes } from '../../core/bytes.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
-import { isReferenced, valueLengthOf } from '../../core/causality/value-ref.ts'
+import { isReferenced, refOf, valueLengthOf, type ValueRef } from '../../core/causality/value-ref.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { QuorateError } from '../../errors.ts'
@@ -15,16 +15,25 @@ import { exportLineOf } from '../../support/export-record.ts'
 import { LINE_VALUE_BYTES_MAX, PAGE_LINE_CHARS, type ScanRequest } from '../../support/protocol/listing-messages.ts'
 import type { Memtable, MemtableEntry } from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
+import { runsOf } from '../storage/values/value-runs.ts'
 import { type ListedKeyDraft, listedKeyOf, listedKeyOfEntry } from './listed-key.ts'
 
 export interface ScanLinesDeps {
   readonly memtable: Memtable
-  readonly load: Storage['load']
+  readonly load: Storage['loadTogether']
   /**
    * Returns the versions that a read would show if its replicas held `held`, which includes a live one. Returns null if
    * that takes a quorum read to determine.
    */
   readonly shownOf: (mode: ConflictMode, held: readonly Version[], nowMs: number) => readonly Version[] | null
+}
+
+interface KeyOnDisk {
+  readonly partition: PartitionId
+  readonly listed: ListedKeyDraft
+  /** Where its first value on disk was when the scan passed it. */
+  readonly ref: ValueRef
+  loaded: readonly Version[] | null
 }
 
 /** The most concurrent disk reads of one scan. Client reads and the WAL share the disk's queue. */
@@ -36,7 +45,7 @@ export class ScanLines {
   readonly #partitions: ReadonlySet<PartitionId>
   readonly #mode: ConflictMode
   readonly #nowMs: number
-  readonly #onDisk: { readonly partition: PartitionId; readonly listed: ListedKeyDraft }[] = []
+  readonly #onDisk: KeyOnDisk[] = []
   /** The size of the stored values, including those that are not loaded yet, and that of the finished lines. */
   #bytes = 0
   #chars = 0
@@ -75,37 +84,42 @@ export class ScanLines {
     const bytes = bytesOf(versions)
     if (bytes > LINE_VALUE_BYTES_MAX) return
     this.#bytes += bytes
-    if (versions.some(isReferenced)) this.#onDisk.push({ partition, listed })
+    const ref = versions.map(refOf).find((one) => one !== null)
+    if (ref !== undefined) this.#onDisk.push({ partition, listed, ref, loaded: null })
     else this.#addLine(listed, versions)
   }
 
   /** Adds the lines of the values that are in files, for as long as there is time. */
   async loadFromDisk(hasTime: () => boolean): Promise<void> {
-    const waiting = this.#onDisk.values()
+    const waiting = runsOf(this.#onDisk).values()
     const work = async (): Promise<void> => {
-      for (const { partition, listed } of waiting) if (hasTime()) await this.#load(partition, listed)
+      for (const run of waiting) if (hasTime()) await this.#load(run)
     }
     await Promise.all(Array.from({ length: Math.min(DISK_READS_MAX, this.#onDisk.length) }, work))
+    // The lines are added in the order of the scan, so that a full page lacks only its last ones.
+    for (const { listed, loaded } of this.#onDisk)
+      if (loaded?.some(isReferenced) === false) this.#addLine(listed, loaded)
   }
 
-  /**
-   * Loads a key's values and adds its line. It looks the record up again, because its value may have moved or been
-   * replaced since the scan passed it.
-   */
-  async #load(partition: PartitionId, listed: ListedKeyDraft): Promise<void> {
-    const { memtable, load } = this.#deps
-    const name = { partition, bucket: this.#bucket, key: listed.key }
-    const entry = memtable.get(partition, name.bucket, name.key)
-    if (entry === undefined) return
-    const record = decodeRecord(entry.bytes)
-    const now = listedKeyOf(entry, record, this.#nowMs)
-    if (now?.digest !== listed.digest || now.live !== true) return
+  async #load(run: readonly KeyOnDisk[]): Promise<void> {
     try {
-      const versions = await load(name, record.versions, 'none')
-      if (!versions.some(isReferenced)) this.#addLine(listed, versions)
+      const records = await this.#deps.load(run.map((key) => this.#currentVersionsOf(key)))
+      for (const [at, key] of run.entries()) if (records[at]?.length) key.loaded = records[at]
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error
     }
+  }
+
+  /**
+   * Looks a record up again, because its values may have moved since the scan passed it. Returns no versions if they have
+   * been replaced.
+   */
+  #currentVersionsOf({ partition, listed }: KeyOnDisk): readonly Version[] {
+    const entry = this.#deps.memtable.get(partition, this.#bucket, listed.key)
+    if (entry === undefined) return []
+    const record = decodeRecord(entry.bytes)
+    const now = listedKeyOf(entry, record, this.#nowMs)
+    return now?.digest === listed.digest && now.live === true ? record.versions : []
   }
 
   #addLine(listed: ListedKeyDraft, versions: readonly Version[]): void {

@@ -551,6 +551,11 @@ export class Storage {
     return this.values?.reader.load(name, versions, damagePolicy) ?? Promise.resolve(versions)
   }
 
+  /** See `ValueReader.loadTogether`. */
+  loadTogether(records: readonly (readonly Version[])[]): Promise<readonly (readonly Version[])[]> {
+    return this.values?.reader.loadTogether(records) ?? Promise.resolve(records)
+  }
+
   /**
    * Call once the partitions affected by corruption are rebuilt or marked as bootstrapping. Writes checkpoints that
    * supersede all older files, then renames the corrupt ones to `quarantine-*`. Until then every start reports the

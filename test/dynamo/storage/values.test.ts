@@ -1,5 +1,6 @@
 // Values on disk, on one storage with a disk that can be held up, filled and damaged.
 
+import fc from 'fast-check'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -155,6 +156,45 @@ describe('values on disk', { timeout: 60_000 }, () => {
     held.resolve()
     expect(await reading).toEqual([bytesOf(0, 1).toString()])
     await eventually(() => expect(valueFiles(disk)).toEqual([]))
+  })
+
+  it('load together as they load one by one, in fewer reads, whatever is damaged', async () => {
+    const lengths = fc.array(fc.constantFrom(10, 100, 4096, 20_000, 100_000), { minLength: 1, maxLength: 3 })
+    const keys = fc.array(fc.record({ lengths, isWanted: fc.boolean() }), { minLength: 1, maxLength: 20 })
+    const damages = fc.array(fc.record({ file: fc.nat(), at: fc.nat(), isCut: fc.boolean() }), { maxLength: 3 })
+    let savedReads = 0
+    await fc.assert(
+      fc.asyncProperty(keys, damages, async (keys, damages) => {
+        const disk = new CrashDisk()
+        const first = await open(disk, 'disk')
+        for (const [key, { lengths }] of keys.entries())
+          first.put(key, ...lengths.map((length, at) => bytesOf(key, at, length)))
+        await first.onDisk(keys.flatMap(({ lengths }) => lengths).filter((length) => length > 10).length)
+        await first.storage.close()
+        const [image, names] = [disk.image(), valueFiles(disk)]
+        for (const { file, at, isCut } of names.length > 0 ? damages : []) {
+          const bytes = image.get(names[file % names.length])
+          if (isCut) image.set(names[file % names.length], bytes.subarray(0, 1 + (at % bytes.length)))
+          else bytes[at % bytes.length] ^= 1
+        }
+        const damaged = CrashDisk.of(image)
+        await using cleanUp = new AsyncDisposableStack()
+        const storage = cleanUp.adopt(await openStorage(damaged), (opened) => opened.close())
+        const records = range(keys.length)
+          .filter((key) => keys[key].isWanted)
+          .map((key) => decodeRecord(storage.memtable.get(PARTITION, 'b', `${key}`).bytes).versions)
+        const shown = (loaded) =>
+          loaded.map((all) => all.map((one) => isReferenced(one) || Buffer.from(one.content.bytes).toString()))
+        damaged.fault = (operation) => void (operation === 'read' && savedReads--)
+        const together = shown(await storage.loadTogether(records))
+        const { corrupt } = storage.status.valueStats
+        damaged.fault = (operation) => void (operation === 'read' && savedReads++)
+        const alone = shown(await Promise.all(records.map((all) => storage.load(first.nameOf(0), all, 'none'))))
+        expect([together, 2 * corrupt]).toEqual([alone, storage.status.valueStats.corrupt])
+      }),
+      { numRuns: 40 },
+    )
+    expect(savedReads).toBeGreaterThan(0)
   })
 
   it('wait for space on a full disk', async () => {

@@ -14,6 +14,7 @@ import { MARKER, numberOf, plainNameOf, QUARANTINE, valuesName } from '../format
 import type { MeteredDisk } from '../space/metered-disk.ts'
 import { quarantine, unquarantine } from '../directory/quarantine.ts'
 import type { References } from '../memtable/references.ts'
+import { spanOf, type Stored } from './value-runs.ts'
 
 /** Limits the concurrent reads, which share the thread pool with the WAL's syncs. Further reads wait in a queue. */
 const READS = { countMax: 32, bytesMax: 16 << 20, waitingMax: 16_384 }
@@ -93,33 +94,40 @@ export class ValueFiles {
   }
 
   /**
-   * Reads a value, and pins its file before yielding. Resolves with null if the value cannot be read or fails its
-   * checksum, and rejects with `closed`, or with `overloaded` if too many reads are waiting.
+   * Reads a run of values (`runsOf`), and pins its file before yielding. A value is null if it cannot be read or fails
+   * its checksum. Rejects with `closed`, or with `overloaded` if too many reads are waiting.
    */
-  async read(ref: ValueRef): Promise<Uint8Array | null> {
-    const file = this.all.get(ref.file)
-    if (file === undefined) return null
+  async read(run: readonly Stored[]): Promise<(Uint8Array | null)[]> {
+    const span = spanOf(run)
+    const file = this.all.get(span.file)
+    if (file === undefined) return run.map(() => null)
     if (this.#waiting.length >= READS.waitingMax)
       throw new QuorateError('overloaded', 'too many reads wait for the disk')
     file.pins++
-    if (this.#waiting.length === 0 && this.#mayRead) this.#count(ref, 1)
-    else await this.#waitForTurn(ref)
-    // Read twice, to tell a transient error from a permanent one.
-    const bytes = (await this.#readOnce(file, ref)) ?? (await this.#readOnce(file, ref))
+    if (this.#waiting.length === 0 && this.#mayRead) this.#count(span.length, 1)
+    else await this.#waitForTurn(span.length)
+    const bytes = await this.#readOnce(file, span.offset, span.length)
+    const values: (Uint8Array | null)[] = []
+    for (const { ref } of run) {
+      const at = ref.offset - span.offset
+      const value = ifIntact(ref, bytes?.subarray(at, at + ref.length))
+      // A second read, of this value alone, tells its own damage from a transient error and from a neighbour's damage.
+      values.push(value ?? ifIntact(ref, await this.#readOnce(file, ref.offset, ref.length)))
+    }
     file.pins--
-    this.#count(ref, -1)
+    this.#count(span.length, -1)
     while (this.#waiting.length > 0 && this.#mayRead) this.#waiting.shift()?.()
     if (this.#isClosed) throw new QuorateError('closed', 'the storage is closed')
-    return bytes
+    return values
   }
 
   /**
    * Queues a read. The read is counted when it is woken, before it continues, so that no more are woken than may run.
    */
-  #waitForTurn(ref: ValueRef): Promise<void> {
+  #waitForTurn(length: number): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.push(() => {
-        this.#count(ref, 1)
+        this.#count(length, 1)
         resolve()
       })
     })
@@ -129,20 +137,19 @@ export class ValueFiles {
     return this.#reads < Math.min(READS.countMax, this.#openMax) && this.#readBytes < READS.bytesMax
   }
 
-  #count({ length }: ValueRef, sign: 1 | -1): void {
+  #count(length: number, sign: 1 | -1): void {
     this.#reads += sign
     this.#readBytes += sign * length
   }
 
-  async #readOnce(file: ValueFile, ref: ValueRef): Promise<Uint8Array | null> {
-    if (this.#isClosed) return null
+  async #readOnce(file: ValueFile, offset: number, length: number): Promise<Uint8Array | undefined> {
+    if (this.#isClosed) return undefined
     const handle = this.#use(file, 'existing')
     try {
-      const bytes = await (await handle.opened).read(ref.offset, ref.length)
-      return isValueOf(ref, bytes) ? bytes : null
+      return await (await handle.opened).read(offset, length)
     } catch (error) {
       reportIfBug(error)
-      return null
+      return undefined
     } finally {
       handle.users--
     }
@@ -239,6 +246,10 @@ export class ValueFiles {
     this.#isClosed = true
     for (const file of this.#handles.keys()) await this.#close(file)
   }
+}
+
+function ifIntact(ref: ValueRef, bytes: Uint8Array | undefined): Uint8Array | null {
+  return bytes !== undefined && isValueOf(ref, bytes) ? bytes : null
 }
 
 export function isValueOf({ length, checksum }: ValueRef, bytes: Uint8Array): boolean {

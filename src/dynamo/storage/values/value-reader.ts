@@ -13,6 +13,7 @@ import type { Logger } from '../../../support/telemetry/log.ts'
 import { valuesName } from '../format/file-header.ts'
 import type { References } from '../memtable/references.ts'
 import type { ValueFiles } from './value-files.ts'
+import { runsOf } from './value-runs.ts'
 
 export interface Located {
   readonly name: KeyName
@@ -79,11 +80,34 @@ export class ValueReader {
 
   /** See `ValueFiles.read`. */
   async read(ref: ValueRef): Promise<Uint8Array | null> {
-    const bytes = await this.#files.read(ref)
-    if (bytes !== null || ref.file === NO_FILE) return bytes
-    this.corrupt++
+    const [bytes] = await this.#files.read([{ ref }])
+    return bytes ?? this.#noteFailure(ref)
+  }
+
+  #noteFailure(ref: ValueRef): null {
+    if (ref.file !== NO_FILE) this.corrupt++
     this.noteDamage(ref.file, `the value at offset ${ref.offset} cannot be read or fails its checksum`)
     return null
+  }
+
+  /**
+   * Loads the values of several records, with one read for each run. A value that cannot be read stays a reference. Call
+   * it in the event loop turn in which the records were decoded.
+   */
+  async loadTogether(records: readonly (readonly Version[])[]): Promise<Version[][]> {
+    const stored = records.flat().flatMap((version) => {
+      const ref = refOf(version)
+      return ref === null ? [] : { version, ref }
+    })
+    this.reads += stored.length
+    const loaded = new Map<Version, Version>()
+    const loadRun = async (run: typeof stored): Promise<void> => {
+      const values = await this.#files.read(run)
+      for (const [at, { version, ref }] of run.entries())
+        loaded.set(version, withValue(version, values[at] ?? this.#noteFailure(ref) ?? ref))
+    }
+    await Promise.all(runsOf(stored).map(loadRun))
+    return records.map((versions) => versions.map((version) => loaded.get(version) ?? version))
   }
 
   /** Loads the versions' values, or marks them as lost. Call it in the event loop turn in which they were decoded. */
