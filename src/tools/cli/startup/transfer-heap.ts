@@ -11,7 +11,7 @@ const SEMI_SPACE_BYTES = 16 * 1024 * 1024
 const GROWTH_FACTOR_MAX = 4
 const POLL_MS = 50
 /** A transfer's live heap has about this size however long it runs, so a fixed share of garbage keeps it bounded. */
-const HEAP_BYTES = 32 * 1024 * 1024
+const HEAP_BYTES = 16 * 1024 * 1024
 
 export function tuneForTransfer(): void {
   tuneEngine()
