@@ -8,6 +8,7 @@ import { decodeKeyState, encodeKeyState } from '../../../src/core/causality/key-
 import { EMPTY_RECORD } from '../../../src/core/causality/record.ts'
 import { decodeRecord, splitRecord } from '../../../src/core/causality/record-encoding.ts'
 import { isReferenced, NO_FILE, refOf, withValue } from '../../../src/core/causality/value-ref.ts'
+import type { Version } from '../../../src/core/causality/version.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { ACTOR, CLOCK, keyStateOf, openStorage } from './fixture.ts'
 
@@ -183,7 +184,7 @@ describe('values on disk', { timeout: 60_000 }, () => {
         const records = range(keys.length)
           .filter((key) => keys[key].isWanted)
           .map((key) => decodeRecord(storage.memtable.get(PARTITION, 'b', `${key}`).bytes).versions)
-        const shown = (loaded) =>
+        const shown = (loaded: readonly (readonly Version[])[]) =>
           loaded.map((all) => all.map((one) => isReferenced(one) || Buffer.from(one.content.bytes).toString()))
         damaged.fault = (operation) => void (operation === 'read' && savedReads--)
         const together = shown(await storage.loadTogether(records))
