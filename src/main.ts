@@ -21,9 +21,10 @@ if (major < MAJOR_MIN) {
   const args = process.argv.slice(2)
   const { closeUnrequestedDebugger, reexecAsServer, useCompileCache } = await import('./tools/cli/startup/runtime.ts')
   closeUnrequestedDebugger()
-  useCompileCache()
   const { commandOf } = await import('./tools/cli/catalogue.ts')
   const command = commandOf(args) ?? ''
+  // The cache costs a node 6 MiB for as long as it runs, and shortens its start only if it has types to strip.
+  if (command !== 'start' || import.meta.url.endsWith('.ts')) useCompileCache()
   if (process.platform === 'win32' && (command === 'start' || command === 'dev'))
     process.stderr.write("Quorate's server does not support Windows; run it in WSL or in Docker.\n")
   const signals = await import('./tools/cli/processes/signals.ts')
