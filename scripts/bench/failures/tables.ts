@@ -1,34 +1,23 @@
-// The table of the failures benchmark. A tail rests on a few calls, so an unsteady figure is shown as its range.
+// The table of the failures benchmark. A cell is from the calls of all rounds, because one has too few for a p99.
 
-import { headlineFigure, isUnsteady } from '../parts/figures.ts'
+import { quantile } from '../../harness/statistics.ts'
+import { headlineFigure } from '../parts/figures.ts'
 import { markdown, whole } from '../parts/report.ts'
-import type { State, Tail } from './load.ts'
-
-export interface Measured extends Tail {
-  readonly row: string
-  readonly state: State
-}
+import type { Measured, State } from './turns.ts'
 
 const HEADLINE_STATES: readonly State[] = ['At rest', 'Killed', 'Frozen']
 
 export function headlineTable(all: readonly Measured[]): string {
   const rows = [...Map.groupBy(all, ({ row }) => row)].map(([row, ofRow]) => [
     row,
-    ...HEADLINE_STATES.map((wanted) => {
-      const rounds = ofRow.filter(({ state }) => state === wanted)
-      const failed = rounds.reduce((sum, round) => sum + round.failed, 0)
-      const warning = failed > 0 ? ` (${whole(failed)} failed)` : ''
-      return `${cellOf(rounds.map(({ p99Ms }) => p99Ms))} / ${slowestOf(rounds)}${warning}`
-    }),
+    ...HEADLINE_STATES.map((wanted) => cellOf(ofRow.filter(({ state }) => state === wanted))),
   ])
   return markdown(['p99 / slowest call, in ms', 'At rest', 'One of three killed', 'One of three frozen'], rows)
 }
 
-function slowestOf(rounds: readonly Tail[]): string {
-  return headlineFigure([Math.max(...rounds.map(({ maxMs }) => maxMs))])
-}
-
-function cellOf(values: readonly number[]): string {
-  if (!isUnsteady(values)) return headlineFigure(values)
-  return `${headlineFigure([Math.min(...values)])} to ${headlineFigure([Math.max(...values)])}`
+function cellOf(rounds: readonly Measured[]): string {
+  const times = rounds.flatMap((round) => round.times)
+  const failed = rounds.reduce((sum, round) => sum + round.failed, 0)
+  const warning = failed > 0 ? ` (${whole(failed)} failed)` : ''
+  return `${headlineFigure([quantile(times, 0.99)])} / ${headlineFigure([quantile(times, 1)])}${warning}`
 }

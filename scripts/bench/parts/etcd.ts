@@ -25,9 +25,13 @@ export interface EtcdCluster {
   readonly pids: readonly number[]
   /** Opens a new connection to the member at that position. */
   readonly connectTo: (member: number) => ClientHttp2Session
+  /** Starts a killed member with its data, replaces its pid, and waits until it is healthy. */
+  readonly restart: (member: number) => Promise<void>
   /** Waits until all members agree on their leader, and returns its position. */
   readonly leader: () => Promise<number>
 }
+
+type Member = Readonly<Record<'name' | 'clientUrl' | 'peerUrl', string>>
 
 export async function startEtcdCluster(
   session: Session,
@@ -40,7 +44,7 @@ export async function startEtcdCluster(
     clientUrl: `http://127.0.0.1:${client}`,
     peerUrl: `http://127.0.0.1:${peer}`,
   }))
-  const pids = members.map(({ name, clientUrl, peerUrl }) => {
+  const start = ({ name, clientUrl, peerUrl }: Member): number => {
     const args = [
       ...['--name', name, '--data-dir', join(folder, name), '--election-timeout', String(electionMs)],
       ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
@@ -48,21 +52,28 @@ export async function startEtcdCluster(
       ...['--initial-cluster', members.map((member) => `${member.name}=${member.peerUrl}`).join()],
     ]
     return spawnServer(session, 'etcd', args)
-  })
+  }
+  const pids = members.map(start)
   const isHealthy = (url: string): Promise<boolean> =>
     fetch(`${url}/health`, { signal: AbortSignal.timeout(2000) }).then(
       async (response) => (await response.text()).includes('"true"'),
       () => false,
     )
-  for (const { name, clientUrl } of members)
-    await until(`${name} is healthy`, () => isHealthy(clientUrl), READY_MS, 200)
+  const untilHealthy = ({ name, clientUrl }: Member): Promise<void> =>
+    until(`${name} is healthy`, () => isHealthy(clientUrl), READY_MS, 200)
+  for (const member of members) await untilHealthy(member)
+  const restart = (at: number): Promise<void> => {
+    const member = members[at] as Member
+    pids[at] = start(member)
+    return untilHealthy(member)
+  }
   const connectTo = (member: number): ClientHttp2Session => {
     // A connection's errors reach its callers through their streams.
     const connection = connect(members[member]?.clientUrl ?? '').on('error', () => {})
     session.onEnd(() => connection.destroy())
     return connection
   }
-  return { pids, connectTo, leader: () => leaderOf(members.map(({ clientUrl }) => clientUrl)) }
+  return { pids, connectTo, restart, leader: () => leaderOf(members.map(({ clientUrl }) => clientUrl)) }
 }
 
 interface MemberStatus {

@@ -1,8 +1,9 @@
 // What the failures benchmark counts, and how it shows that.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { measure, withFurtherAttempts } from '../../../scripts/bench/failures/load.ts'
+import { measure, VALUE, withFurtherAttempts } from '../../../scripts/bench/failures/load.ts'
 import { headlineTable } from '../../../scripts/bench/failures/tables.ts'
+import { type Fault, measureInTurns, type Subject } from '../../../scripts/bench/failures/turns.ts'
 
 test('failed calls are counted, and a wrong value ends the benchmark', async () => {
   const load = { rate: 6400, seconds: 1 / 128 }
@@ -31,10 +32,29 @@ test('a call gets a further attempt after each interval, until any attempt succe
   expect(vi.getTimerCount()).toBe(0)
 })
 
-test('the table has the median of steady rounds, the range of others, and any failed calls', () => {
-  const p99s = { 'At rest': [10, 11, 12], Frozen: [10, 20, 90], Killed: [7000, 7001, 7002] }
+test('a cell of the table is from the calls of all rounds, and has any failed calls', () => {
+  const round = (slow: number): number[] => Array.from({ length: 1000 }, (_, at) => (at < slow ? 90 : 2))
+  const slowCalls = { 'At rest': [0, 0, 0], Killed: [20, 0, 0], Frozen: [40, 0, 0] }
   const all = (['At rest', 'Frozen', 'Killed'] as const).flatMap((state) =>
-    p99s[state].map((p99Ms) => ({ row: 'a', state, p99Ms, maxMs: 2 * p99Ms, failed: state === 'Frozen' ? 1 : 0 })),
+    slowCalls[state].map((slow) => ({ row: 'a', state, times: round(slow), failed: state === 'Frozen' ? 1 : 0 })),
   )
-  expect(headlineTable(all)).toContain('| a | 11 / 24 | 7,000 / 14,000 | 10 to 90 / 180 (3 failed) |')
+  expect(headlineTable(all)).toContain('| a | 2 / 2 | 2 / 90 | 90 / 90 (3 failed) |')
+})
+
+test('each row gets the whole load in each state, and a fault and its failed calls are its own', async () => {
+  let faults = 0
+  const subject = (row: string, isAvailable: boolean): Subject => {
+    const store = { get: () => Promise.resolve(VALUE), set: () => Promise.resolve() }
+    const refuse = (): Promise<never> => Promise.reject(new Error('no leader'))
+    const end = (): Promise<void> => Promise.resolve(void faults--)
+    const fail = (): Promise<Fault> => {
+      expect(++faults).toBe(1)
+      return Promise.resolve({ store: isAvailable ? store : { get: refuse, set: refuse }, end })
+    }
+    return { row, store, fail }
+  }
+  const clusters = [[subject('a', true), subject('b', false)], [subject('c', true)]]
+  const all = await measureInTurns(clusters, { rate: 6400, seconds: 1 / 128, rounds: 2, warmUpSeconds: 0.01 })
+  expect(all.map(({ times }) => times.length)).toEqual(Array(3 * 3 * 2).fill(50))
+  expect(all.filter(({ failed }) => failed > 0).map(({ row }) => row)).toEqual(['b', 'b', 'b', 'b'])
 })
