@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { runLoad } from '../harness/load/loop.ts'
 import { threadCpuSeconds } from '../harness/proc.ts'
-import { median, quantile } from '../harness/statistics.ts'
+import { median } from '../harness/statistics.ts'
 import { ACCOUNTS, type Bank, CALLERS_MAX } from './accounts/bank.ts'
 import { etcdBank } from './accounts/etcd.ts'
 import { quorateBank } from './accounts/quorate.ts'
@@ -39,7 +39,7 @@ const LOADS = [
   { name: `${CALLERS_MAX} clients`, callers: CALLERS_MAX, how: 'inOwnClients' },
 ] as const
 
-type Figures = Readonly<Record<'perSecond' | 'cpuMicroseconds' | 'p50Ms' | 'p99Ms', number>>
+type Figures = Readonly<Record<'perSecond' | 'cpuMicroseconds' | 'p50Ms', number>>
 
 async function turn(bank: Bank, { callers, how }: (typeof LOADS)[number]): Promise<Figures> {
   const expected = await bank.balances()
@@ -59,7 +59,7 @@ async function turn(bank: Bank, { callers, how }: (typeof LOADS)[number]): Promi
   const cpuMicroseconds = (1e6 * (threadCpuSeconds(bank.pids) - cpuBefore)) / times.length
   const balances = (await bank.balances()).join()
   if (balances !== expected.join()) throw new Error(`the balances are ${balances} instead of ${expected.join()}`)
-  return { perSecond, cpuMicroseconds, p50Ms: median(times), p99Ms: quantile(times, 0.99) }
+  return { perSecond, cpuMicroseconds, p50Ms: median(times) }
 }
 
 await inSession(async (session) => {
@@ -77,9 +77,9 @@ await inSession(async (session) => {
   const rows = results.map(({ load, store, turns }) => [
     load.name,
     store,
-    ...figuresOf(turns, ['perSecond', 'cpuMicroseconds', 'p50Ms', 'p99Ms']),
+    ...figuresOf(turns, ['perSecond', 'cpuMicroseconds', 'p50Ms']),
   ])
-  const table = markdown(['Callers', 'Store', 'Transfers a second', 'CPU µs', 'p50 ms', 'p99 ms'], rows)
+  const table = markdown(['Callers', 'Store', 'Transfers a second', 'CPU µs', 'p50 ms'], rows)
   const settings = `Rounds: ${rounds}. Earlier writes of each account: ${whole(earlierWrites)}.`
   process.stdout.write(`${machineLine()}, ${etcd ?? 'no etcd'}\n${settings}\n\n${table}\n`)
   if (flags.write) publishWithCaption('accounts', table, etcd)
