@@ -15,7 +15,7 @@ import { inSession, type Session } from './parts/session.ts'
 import { startEtcd } from './requests/etcd.ts'
 import { BUILD_PATHS, footprintsOf } from './requests/footprint.ts'
 import { type Contest, measure, profile, type Result } from './requests/measure.ts'
-import { publish } from './requests/publish.ts'
+import { publish, publishSizes } from './requests/publish.ts'
 import { startQuorate, type Tree } from './requests/quorate.ts'
 import { startRedis } from './requests/redis.ts'
 import { selected, type Stage, STAGES } from './requests/rows.ts'
@@ -65,8 +65,8 @@ const names = positionals.length === 0 ? ['resp', 'http', 'client'] : positional
 for (const name of names)
   if (name !== 'footprint' && STAGES.every((stage) => selected(stage, [name]).length === 0))
     refuse(`no row's name begins with "${name}"`, USAGE)
-if (flags.write && !names.includes('all'))
-  refuse('the published figures come from one run, so --write needs the name "all"', USAGE)
+if (flags.write && !names.includes('all') && names.join() !== 'size')
+  refuse('the figures of a table come from one run, so --write needs the name "all", or "size" alone', USAGE)
 if (flags.write && (flags.against ?? 'none') !== 'none')
   refuse('the manual does not compare Quorate with its own releases, so leave out --against or --write', USAGE)
 const against = flags.write ? 'none' : flags.against
@@ -92,7 +92,8 @@ await inSession(async (session) => {
   const footprints = hasFootprint ? await session.scoped((scope) => footprintsOf(scope, trees)) : []
   if (hasFootprint) process.stdout.write(`\n${footprintTable(footprints)}\n`)
   if (!flags.write) return
-  publish(machine, results, footprints)
+  if (names.includes('all')) publish(machine, results, footprints)
+  else publishSizes(results)
   printStatus("The figures are now in the manual and in the planner's costs.")
 })
 

@@ -55,8 +55,8 @@ const SETTLE_MS = 25
 /** Servers are idle when they use less than this share of a core. */
 const IDLE_CORE_SHARE = 0.25
 const IDLE_WAIT_MS_MAX = 2000
-/** A lone caller is slow, and runs mostly the same code as the row with many callers, so it sends fewer operations. */
-const LONE_WARM_UP_SHARE = 1 / 4
+/** A few callers are slow, and run mostly the same code as the row with many, so they send fewer operations. */
+const LIGHT_WARM_UP_SHARE = 1 / 4
 const WARM_UP_SECONDS_MAX = 90
 const UNCOUNTED: Traffic = { clientBytes: Number.NaN, peerBytes: Number.NaN }
 const PROFILE_SECONDS = 3
@@ -85,7 +85,8 @@ async function warmUp(results: readonly Result[], { warmUpOperations, turnSecond
   for (const { row, sides } of results) {
     printStatus(`Warming up ${row.name}.`)
     for (const side of sides) {
-      const operations = warmUpOperations * (row.callers === 1 ? LONE_WARM_UP_SHARE : side.store.pids.length)
+      const servers = side.store.pids.length
+      const operations = warmUpOperations * (row.callers <= servers ? LIGHT_WARM_UP_SHARE : servers)
       noteFailures(side, await side.store.run(row, WARM_UP_SECONDS_MAX, operations))
     }
   }

@@ -7,7 +7,16 @@ import { roundedMedian } from '../parts/figures.ts'
 import { publishBlock, rewrite } from '../parts/manual.ts'
 import type { Footprint } from './footprint.ts'
 import type { Result, Turn } from './measure.ts'
-import { footprintTable, headlineTable, rivalsTable, rowsTable, sizesTable, trafficTable, valuesOf } from './tables.ts'
+import {
+  footprintTable,
+  headlineTable,
+  rivalsTable,
+  rowsTable,
+  sizesTable,
+  tlsTable,
+  trafficTable,
+  valuesOf,
+} from './tables.ts'
 
 const COSTS = 'src/tools/capacity/measured.ts'
 const EXAMPLES = 'docs/operations/capacity.md'
@@ -19,11 +28,17 @@ export function publish(machine: string, results: readonly Result[], footprints:
   const others = results.filter(({ row }) => OTHERS.includes(row.scenario.name))
   publishBlock('machine', machine)
   publishBlock('headline', headlineTable(results))
-  publishBlock('sizes', sizesTable(results))
+  publishBlock('tls', tlsTable(results))
   publishBlock('rivals', rivalsTable(results))
   publishBlock('footprint', footprintTable(footprints))
   publishBlock('others', rowsTable(others, 'none'))
   publishBlock('traffic', trafficTable(results))
+  publishSizes(results)
+}
+
+/** `results` must have the rows `size`. The planner gets the costs of all rows that it has. */
+export function publishSizes(results: readonly Result[]): void {
+  publishBlock('sizes', sizesTable(results))
   for (const { row, sides } of results) {
     const cost = (field: keyof Turn): number => roundedMedian(valuesOf(sides[0], field))
     if (row.name in MEASURED_ROWS) setCost(`'${row.name}': `, /[\d.]+/, `${cost('cpuMicroseconds')}`)

@@ -35,8 +35,8 @@ export interface Stage {
   readonly scenarios: readonly Scenario[]
 }
 
-/** The load grows with the cluster, as it does behind a load balancer. */
-const CALLERS_PER_NODE = 32
+/** The callers of a node that is as busy as it can be. The load grows with the cluster, as behind a load balancer. */
+const CALLERS_PER_BUSY_NODE = 128
 
 const LWW = { conflict: 'lww' }
 const SINGLE = { operations: ['get', 'put'], keys: 10_000, callers: [64], depth: 1, turnSeconds: 0.5 } as const
@@ -47,18 +47,17 @@ const HOT = { ...HTTP, operations: ['get'], keys: 1 } as const
  * Nodes that serve only HTTP, so that these stages differ in nothing but their size or TLS. When many nodes share the
  * cores, a request waits longer. So the turns are longer too, and a slow replica must not be replaced by a fallback.
  */
-function sizeStage(name: string, nodes: number, fewer: readonly number[] = []): Stage {
-  const callers = [...fewer, CALLERS_PER_NODE * nodes]
+function httpStage(name: string, nodes: number, callers: readonly number[]): Stage {
   const bucket = { ...HTTP.bucket, sloppy: false }
   return { nodes, scenarios: [{ ...HTTP, name, bucket, callers, turnSeconds: nodes > 6 ? 1.5 : 1 }] }
 }
 
 export const STAGES: readonly Stage[] = [
-  // A lone request costs more here than on three nodes, because its coordinator is rarely a replica.
-  sizeStage('size-12', 12, [1]),
-  sizeStage('size-6', 6),
-  sizeStage('http', 3, [1]),
-  { ...sizeStage('tls', 3), isSecure: true },
+  // With one caller for each node, the cores are still busy, but requests have hardly any message to share.
+  httpStage('size-12', 12, [CALLERS_PER_BUSY_NODE * 12, 12]),
+  httpStage('size-3', 3, [CALLERS_PER_BUSY_NODE * 3]),
+  httpStage('http', 3, [1, 96]),
+  { ...httpStage('tls', 3, [96]), isSecure: true },
   {
     nodes: 3,
     scenarios: [

@@ -17,6 +17,7 @@ const LATENCIES: readonly Column[] = [
   ['p99 ms', 'p99Ms'],
 ]
 const COLUMNS: readonly Column[] = [CPU, RATE, ...LATENCIES]
+const CPU_TITLES = ['CPU µs of a read', 'CPU µs of a write']
 /** Two runs of the same code differ by up to this ratio. */
 const NOISE = 1.1
 
@@ -79,20 +80,27 @@ function labelOf({ operation, callers, scenario }: Row): string {
   return `${operation === 'get' ? 'Reads' : 'Writes'}, ${whole(callers * scenario.depth)} in flight`
 }
 
-/** Each line's label, and the name of its rows. */
-const SIZES = [
-  ['3', 'http-*-96'],
-  ['6', 'size-6-*'],
-  ['12', 'size-12-*-384'],
-  ['12, one caller in all', 'size-12-*-1'],
-  ['3, with TLS', 'tls-*'],
-] as const
-
 export function sizesTable(results: readonly Result[]): string {
-  const cpuOf = (name: string): string =>
-    headlineFigure(valuesOf(results.find(({ row }) => row.name === name)?.sides[0], 'cpuMicroseconds'))
-  const lines = SIZES.map(([label, name]) => [label, cpuOf(name.replace('*', 'get')), cpuOf(name.replace('*', 'put'))])
-  return markdown(['Nodes', 'CPU µs of a read', 'CPU µs of a write'], lines)
+  const lines = [
+    cpuLine(results, '3', 'size-3-*'),
+    cpuLine(results, '12', 'size-12-*-1536'),
+    cpuLine(results, '12, one caller each', 'size-12-*-12'),
+  ]
+  return markdown(['Nodes', ...CPU_TITLES], lines)
+}
+
+export function tlsTable(results: readonly Result[]): string {
+  const lines = [cpuLine(results, 'Plain', 'http-*-96'), cpuLine(results, 'With TLS', 'tls-*')]
+  return markdown(['3 nodes, 96 in flight', ...CPU_TITLES], lines)
+}
+
+/** In `name`, a star stands for the operation. */
+function cpuLine(results: readonly Result[], label: string, name: string): string[] {
+  const cpuOf = (operation: string): string => {
+    const result = results.find(({ row }) => row.name === name.replace('*', operation))
+    return headlineFigure(valuesOf(result?.sides[0], 'cpuMicroseconds'))
+  }
+  return [label, cpuOf('get'), cpuOf('put')]
 }
 
 /** The rows that another store has run too. The ratio is Quorate's CPU time divided by that store's. */

@@ -36,7 +36,7 @@ export const HINT_BYTES_MAX: number = 256 * 2 ** 20
 const ADDRESSABLE = { bytes: 16 * GIB, valueBytesMax: 64 * 1024 }
 /** The disk space that `storage/space/disk-budget.ts` keeps free. */
 const DISK_RESERVE_BYTES = 48 * 2 ** 20
-/** The CPU limit of a node, which runs one event loop. Closer to a full core, requests start to queue. */
+/** The CPU limit of a node, which runs one event loop. The rest is the only margin, for queues and background work. */
 const CORES_MAX = 0.7
 /** The share of the bandwidth that requests may use. The rest is reserved for bootstrapping nodes. */
 const NETWORK_SHARE_MAX = 0.5

@@ -25,7 +25,7 @@ export interface CostModel {
   readonly diskFactor: number
   /** Write amplification: the bytes that a replica writes to disk for each byte of key and value in a write. */
   readonly diskWriteFactor: number
-  /** CPU seconds summed over all nodes, for a durable write and for a read in a cluster of three. */
+  /** CPU seconds summed over all nodes, for a durable write and for a read on three busy nodes. */
   readonly writeCpu: RequestCost
   readonly readCpu: RequestCost
   /** How those two costs rise in a larger cluster. */
@@ -42,14 +42,16 @@ export interface CostModel {
   readonly processBytes: number
 }
 
-/** The CPU microseconds of one operation, summed over all nodes, by benchmark row. */
+/** The CPU microseconds of one operation, summed over all nodes, by benchmark row. They include no margin. */
 export const MEASURED_ROWS = {
   'http-get-96': 47.6,
   'http-put-96': 144,
-  'size-12-get-384': 199,
-  'size-12-put-384': 426,
-  'size-12-get-1': 843,
-  'size-12-put-1': 2298,
+  'size-3-get': 115,
+  'size-3-put': 238,
+  'size-12-get-1536': 318,
+  'size-12-put-1536': 612,
+  'size-12-get-12': 1625,
+  'size-12-put-12': 3715,
   'pipelined-lww-get': 10.2,
   'pipelined-lww-put': 47.3,
   'large-get': 78.8,
@@ -57,11 +59,6 @@ export const MEASURED_ROWS = {
   'hot-get': 53.7,
   'hot-cached-get': 28.4,
 }
-/**
- * The planner allows this multiple of a request's measured CPU time. A node of a plan is not saturated, so fewer of its
- * requests share a message, and the benchmark's short turns leave out most background work.
- */
-export const CPU_MARGIN = 1.3
 /** The bytes of one operation between the client and its node, and between the nodes. */
 export const MEASURED_TRAFFIC = {
   'http-get-96': { clientBytes: 792, peerBytes: 40.2 },
@@ -79,7 +76,7 @@ function cpuOf(operation: 'get' | 'put', copies: number): RequestCost {
   const rows = MEASURED_ROWS
   const single = rows[`http-${operation}-96`]
   const replicaShare = Math.min(1, rows[`pipelined-lww-${operation}`] / single)
-  const seconds = (CPU_MARGIN * single) / 1e6
+  const seconds = single / 1e6
   const perByte = Math.max(0, rows[`large-${operation}`] - single) / 1e6 / (BYTES.largeValue - BYTES.value) / copies
   return {
     once: { each: seconds * (1 - replicaShare), perByte: 0 },
@@ -87,10 +84,11 @@ function cpuOf(operation: 'get' | 'put', copies: number): RequestCost {
   }
 }
 
+/** Only the ratios of the `size` rows count, so they may be from another run than the costs that they multiply. */
 function measuredGrowth(operation: 'get' | 'put'): Growth {
   const rows = MEASURED_ROWS
-  const [onThree, onTwelve] = [rows[`http-${operation}-96`], rows[`size-12-${operation}-384`]]
-  return growthOf(CPU_MARGIN * onThree, { nodes: 12, cost: CPU_MARGIN * onTwelve }, rows[`size-12-${operation}-1`])
+  const [onThree, onTwelve] = [rows[`size-3-${operation}`], rows[`size-12-${operation}-1536`]]
+  return growthOf(onThree, { nodes: 12, cost: onTwelve }, rows[`size-12-${operation}-12`])
 }
 
 const { 'http-get-96': read, 'http-put-96': write } = MEASURED_TRAFFIC

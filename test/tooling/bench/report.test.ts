@@ -10,7 +10,7 @@ import type { Side, Turn } from '../../../scripts/bench/requests/measure.ts'
 import { excerptsOf } from '../../../scripts/bench/requests/publish.ts'
 import { type Row, selected, STAGES } from '../../../scripts/bench/requests/rows.ts'
 import { loadedStore } from '../../../scripts/bench/requests/store.ts'
-import { headlineTable, rivalsTable, rowsTable, sizesTable } from '../../../scripts/bench/requests/tables.ts'
+import { headlineTable, rivalsTable, rowsTable, sizesTable, tlsTable } from '../../../scripts/bench/requests/tables.ts'
 import { PROJECT_ROOT } from '../../../scripts/release/checkout.ts'
 import { MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts'
 
@@ -58,18 +58,17 @@ test('a row in which an operation failed is marked', () => {
   expect(rowsTable([{ row: rowsNamed('hot-get')[0]!, sides }], 'none')).toContain('| `hot-get` FAILED |')
 })
 
-test('the table of sizes has a line for each size and for TLS', () => {
+test('the tables of sizes and of TLS take each line from its own rows', () => {
   const results = ['http', 'size', 'tls'].flatMap(rowsNamed).map((row) => {
     const cpuMicroseconds = row.callers + (row.operation === 'put' ? 1000 : 0) + (row.scenario.name === 'tls' ? 10 : 0)
     return { row, sides: [sideOf('Quorate', { cpuMicroseconds })] }
   })
   expect(sizesTable(results).split('\n').slice(2)).toEqual([
-    '| 3 | 96 | 1,100 |',
-    '| 6 | 190 | 1,200 |',
-    '| 12 | 380 | 1,400 |',
-    '| 12, one caller in all | 1 | 1,000 |',
-    '| 3, with TLS | 110 | 1,100 |',
+    '| 3 | 380 | 1,400 |',
+    '| 12 | 1,500 | 2,500 |',
+    '| 12, one caller each | 12 | 1,000 |',
   ])
+  expect(tlsTable(results).split('\n').slice(2)).toEqual(['| Plain | 96 | 1,100 |', '| With TLS | 110 | 1,100 |'])
 })
 
 test("the table of rivals divides Quorate's CPU time by the other store's", () => {

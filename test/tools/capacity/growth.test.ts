@@ -7,17 +7,17 @@ import { MEASURED, MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts
 import { NODES_MAX, planFor } from '../../../src/tools/capacity/plan.ts'
 import { QUESTION } from './example.ts'
 
-it('the curve rises from the cost on three nodes, through that of the larger cluster, towards the lone cost', () => {
+it('the curve rises from the cost on three nodes, through that of the larger cluster, towards the unshared cost', () => {
   const cost = fc.integer({ min: 1, max: 2000 })
   fc.assert(
-    fc.property(cost, cost, cost, fc.integer({ min: 1, max: NODES_MAX }), (base, larger, lone, nodes) => {
-      const growth = growthOf(base, { nodes: 12, cost: larger }, lone)
+    fc.property(cost, cost, cost, fc.integer({ min: 1, max: NODES_MAX }), (base, larger, unshared, nodes) => {
+      const growth = growthOf(base, { nodes: 12, cost: larger }, unshared)
       const costOn = (size: number): number => base * growthFactor(growth, size)
       expect(costOn(3)).toBe(base)
-      expect(costOn(12)).toBeCloseTo(Math.max(base, Math.min(larger, lone)))
+      expect(costOn(12)).toBeCloseTo(Math.max(base, Math.min(larger, unshared)))
       expect(costOn(nodes)).toBeGreaterThanOrEqual(base)
       expect(costOn(nodes)).toBeLessThanOrEqual(costOn(nodes + 1) + 1e-9)
-      expect(costOn(nodes)).toBeLessThanOrEqual(Math.max(base, lone) + 1e-9)
+      expect(costOn(nodes)).toBeLessThanOrEqual(Math.max(base, unshared) + 1e-9)
     }),
   )
 })
@@ -34,19 +34,23 @@ describe.each([
     return answer.plan.load.cores * nodes * 1000
   }
 
+  /** The cost of a `size` row on the reference core. */
+  const measured = (row: keyof typeof MEASURED_ROWS): number =>
+    (MEASURED_ROWS[`http-${operation}-96`] * MEASURED_ROWS[row]) / MEASURED_ROWS[`size-3-${operation}`]
+
   it.each([
-    [3, `http-${operation}-96`],
-    [12, `size-12-${operation}-384`],
-  ] as const)('is one to two times the measured one on %i nodes', (nodes, row) => {
-    const ratio = microsecondsOn(nodes) / MEASURED_ROWS[row]
+    [3, `size-3-${operation}`],
+    [12, `size-12-${operation}-1536`],
+  ] as const)('is the measured one, without a margin, on %i nodes', (nodes, row) => {
+    const ratio = microsecondsOn(nodes) / measured(row)
     expect(ratio).toBeGreaterThanOrEqual(1)
-    expect(ratio).toBeLessThanOrEqual(2)
+    expect(ratio).toBeLessThanOrEqual(1.1)
   })
 
-  it('rises with the size, and stays below that of a lone request', () => {
+  it('rises with the size, and stays below that of a request that shares nothing', () => {
     // These sizes divide the partitions' replicas evenly.
     const costs = [3, 6, 12, 24, 96, 256].map((nodes) => Number(microsecondsOn(nodes, 0).toFixed(3)))
     expect(costs).toEqual(costs.toSorted((a, b) => a - b))
-    expect(costs.at(-1)).toBeLessThanOrEqual(MEASURED_ROWS[`size-12-${operation}-1`])
+    expect(costs.at(-1)).toBeLessThanOrEqual(measured(`size-12-${operation}-12`))
   })
 })

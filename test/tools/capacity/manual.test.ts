@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import {
   type Cost,
-  CPU_MARGIN,
   MEASURED,
   MEASURED_ROWS,
   MEASURED_TRAFFIC,
@@ -26,12 +25,14 @@ const planned = async (options: string): Promise<string> =>
 
 /** The label of each row in its table, and the column of its CPU time. */
 const CELLS: Record<keyof typeof MEASURED_ROWS, readonly [label: string, column: number]> = {
-  'http-get-96': ['3', 0],
-  'http-put-96': ['3', 1],
-  'size-12-get-384': ['12', 0],
-  'size-12-put-384': ['12', 1],
-  'size-12-get-1': ['12, one caller in all', 0],
-  'size-12-put-1': ['12, one caller in all', 1],
+  'http-get-96': ['Plain', 0],
+  'http-put-96': ['Plain', 1],
+  'size-3-get': ['3', 0],
+  'size-3-put': ['3', 1],
+  'size-12-get-1536': ['12', 0],
+  'size-12-put-1536': ['12', 1],
+  'size-12-get-12': ['12, one caller each', 0],
+  'size-12-put-12': ['12, one caller each', 1],
   'pipelined-lww-get': ['Redis | Reads, 1,024 in flight', 0],
   'pipelined-lww-put': ['Redis | Writes, 1,024 in flight', 0],
   'large-get': ['`large-get`', 0],
@@ -57,14 +58,16 @@ test.each(Object.entries(MEASURED_TRAFFIC))('the planner has the traffic of the 
 test.each([
   ['http-get-96', MEASURED.readCpu, 2],
   ['http-put-96', MEASURED.writeCpu, 3],
-] as const)("the coordinator's and the replicas' costs add up to the row %s and the margin", (name, cost, copies) => {
+] as const)("the coordinator's and the replicas' costs add up to the row %s", (name, cost, copies) => {
   expect(Math.min(cost.once.each, cost.copy.each)).toBeGreaterThan(0)
-  expect(requestCost(cost, copies, 0) * 1e6).toBeCloseTo(MEASURED_ROWS[name] * CPU_MARGIN)
+  expect(requestCost(cost, copies, 0) * 1e6).toBeCloseTo(MEASURED_ROWS[name])
 })
 
-test('the manual states the margin', () => {
-  expect(page('operations/capacity')).toContain(`allows ${CPU_MARGIN} times`)
-  expect(page('operations/capacity')).toContain(`by ${CPU_MARGIN}, `)
+test('the manual states the margin', async () => {
+  const { plan } = JSON.parse(await planned('--items 1000 --value-size 100 --reads 1 --writes 1 --json')) as {
+    plan: CapacityPlan
+  }
+  expect(page('operations/capacity')).toContain(`load a node to ${plan.limits.cores} cores`)
 })
 
 test('the planner has the process overhead of a node after long use', () => {
