@@ -129,19 +129,38 @@ test('a read of all replicas repairs a stale one after its hand-over, even if an
   expect((await playEveryWay(given, { method: 'get', options: OPTIONS }, false)).tookFastPath).toBe(true)
 })
 
-test('a write that reads first ends the same in batches and alone', { timeout: 120_000 }, async () => {
-  const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
-  const extras = fc.constantFrom({ context: 'latest' as const }, { precondition: { type: 'none' } as const })
+test(
+  'a write that reads first ends the same after the fast path, in batches and alone',
+  { timeout: 120_000 },
+  async () => {
+    const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
+    const extras = fc.constantFrom(
+      { context: 'latest' as const },
+      { precondition: { type: 'none' } as const },
+      { idempotencyKey: 'once' },
+    )
+    const results: Played[] = []
+    await fc.assert(
+      fc.asyncProperty(script, extras, async (given, extra) => {
+        const settings = { ...given.settings, conflict: 'siblings' as const }
+        const options = { ...OPTIONS, content, ...extra }
+        results.push(await playEveryWay({ ...given, settings }, { method: 'put', options }, false))
+      }),
+      { numRuns: RUNS },
+    )
+    expect(endsOf(results)).toEqual(expect.arrayContaining(['stored strict', 'precondition-failed strict']))
+  },
+)
+
+test('a delete ends the same after the fast path, in batches and alone', { timeout: 120_000 }, async () => {
   const results: Played[] = []
   await fc.assert(
-    fc.asyncProperty(script, extras, async (given, extra) => {
-      const settings = { ...given.settings, conflict: 'siblings' as const }
-      const options = { ...OPTIONS, content, ...extra }
-      results.push(await playEveryWay({ ...given, settings }, { method: 'put', options }, false))
+    fc.asyncProperty(script, async (given) => {
+      results.push(await playEveryWay(given, { method: 'delete', options: OPTIONS }, false))
     }),
     { numRuns: RUNS },
   )
-  expect(endsOf(results)).toEqual(expect.arrayContaining(['stored strict', 'precondition-failed strict']))
+  expect(endsOf(results)).toContain('deleted strict')
 })
 
 test('a write ends the same in batches and alone', { timeout: 120_000 }, async () => {

@@ -38,6 +38,11 @@ export interface ReadRules {
   continueInRound(at: number, sent: SentReads): void
 }
 
+/** What the fast path needs of a call. */
+interface ReadCall extends Pick<Call, 'items'> {
+  readonly options: { readonly ignoresContext?: boolean }
+}
+
 /**
  * State shared by the reads of one call. A call has an item for each key that it reads, and `at` is an item's index.
  * `plan` is the plan of an arbitrary one of those keys.
@@ -54,7 +59,7 @@ export class ReadFastPath {
   readonly #local: Reader | null
   readonly #catchingUp: ReadonlySet<string>
 
-  constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: Call<'get'>, rules: ReadRules) {
+  constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: ReadCall, rules: ReadRules) {
     const { isPaxosRead, quorum } = rules
     this.deps = deps
     this.batch = batch

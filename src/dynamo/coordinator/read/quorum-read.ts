@@ -3,8 +3,7 @@
 // result back until enough primary replicas hold it, and checks that a version reported as expired is expired for the
 // next reader too. `read-decisions.ts` chooses each step, and this file carries it out.
 //
-// A GET comes here unless the fast path (`fast-read.ts`) can answer it. So does the read before a DELETE, or before a
-// PUT with a precondition, `latest` or an idempotency key.
+// A GET, or the read before a write, comes here unless the fast path (`fast-read.ts`) can answer it.
 //
 // Invariants: a result marked strict is held by at least the bucket's W primaries, and by at least N − R + 1. Every
 // result is a merge of whole key states.
@@ -16,7 +15,6 @@ import { type HybridTime, msFromHybrid } from '../../../core/causality/hybrid-cl
 import type { KeyState } from '../../../core/causality/key-state.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
 import { FIXED_SETTINGS } from '../../../core/membership/bucket-settings.ts'
-import type { ClusterView } from '../../../core/membership/cluster-view.ts'
 import { readGuarantee, readOverlapNeeded, VOLATILE_QUORUM_MS_MAX } from '../../../core/quorum/guarantee.ts'
 import { readVerdict } from '../../../core/quorum/read-tally.ts'
 import { invariant } from '../../../errors.ts'
@@ -24,7 +22,7 @@ import { sleep } from '../../../support/ports/clock.ts'
 import { diagnosticsOf, type Explanation } from '../explanation.ts'
 import type { FanOut, SharedFanOuts } from '../replicas/fan-out.ts'
 import type { Failure, Guarantee } from '../operations.ts'
-import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from '../plan.ts'
+import { hasClusterChanged, type KeyPlan, planAgain, type StartDeps, receiptOf } from '../plan.ts'
 import { afterRound, afterWriteBack, beforeAnswer } from './read-decisions.ts'
 import type { ReadRoundResult } from './read-result.ts'
 import { mergeOfPrimaries, type OnLate, type ReadableReplicas, ReadRound, type ReadRoundParams } from './read-round.ts'
@@ -46,8 +44,7 @@ import {
   writeBackToOthers,
 } from './write-back.ts'
 
-export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps {
-  readonly clusterView: () => ClusterView | null
+export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps, StartDeps {
   readonly fanOuts: SharedFanOuts
 }
 

@@ -36,6 +36,7 @@ import {
   type ReadResult,
   type SetUpRound,
 } from '../read/quorum-read.ts'
+import { readBeforeWrite } from '../read/read-before-write.ts'
 import type { WriteAttempt, StartedRequest } from './quorum-write.ts'
 
 export interface PutBase {
@@ -124,7 +125,7 @@ async function findBase(
   const readPlanOf = (plan: KeyPlan): KeyPlan =>
     baseReadPlan(supersedesRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
   const { plan, found } = mustSucceed
-    ? await readUnderCurrentSettings(deps, first, { reach, readPlanOf, mustInclude, explanation, setUpFirst })
+    ? await readBeforeWrite(deps, first, { reach, readPlanOf, mustInclude, explanation, setUpFirst })
     : await readCurrent(deps, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')
@@ -165,7 +166,7 @@ export async function readCurrent(
   await reach.enoughToWrite(first)
   const readPlanOf = (plan: KeyPlan): KeyPlan => withHalfTimeout(plan, deps.clock.monotonic())
   const bestEffort = { reach: null, readPlanOf, explanation }
-  let last = await readUnderCurrentSettings(deps, first, { ...bestEffort, mustInclude })
+  let last = await readBeforeWrite(deps, first, { ...bestEffort, mustInclude })
   if (last.found.type === 'read') return { ...last, includesContext: true }
   if (last.found.type === 'context-not-reached') last = await readUnderCurrentSettings(deps, last.plan, bestEffort)
   // Try all reachable replicas, then any single one. Each try may use half of the remaining time, so there are only
