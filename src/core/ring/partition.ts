@@ -32,3 +32,18 @@ export function partitionOf(id: PartitionId): number {
 export function replicationOf(id: PartitionId): number {
   return id & 15
 }
+
+/**
+ * Whether the ascending `ids` include this partition's number. A listing in key order names every partition in each
+ * request, and a `Set` of them would cost more than a small page.
+ */
+export function includesPartition(ids: readonly PartitionId[], partition: number): boolean {
+  let low = 0
+  let high = ids.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (partitionOf(ids[middle] as PartitionId) < partition) low = middle + 1
+    else high = middle
+  }
+  return low < ids.length && partitionOf(ids[low] as PartitionId) === partition
+}

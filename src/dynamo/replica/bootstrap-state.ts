@@ -111,6 +111,11 @@ export class BootstrapState {
     return this.hasLostState(partition) || this.leaving.has(partition) || this.#isArriving(partition)
   }
 
+  bootstrappingAmong(partitions: readonly PartitionId[]): readonly PartitionId[] {
+    const mayHaveAny = this.#isWholeStorage || this.leaving.size > 0 || this.#clusterView()?.isStreaming === true
+    return mayHaveAny ? partitions.filter((partition) => this.isBootstrapping(partition)) : []
+  }
+
   /** Whether an earlier storage of this node may have held state of the partition that has not been rebuilt yet. */
   hasLostState(partition: PartitionId): boolean {
     return this.#isWholeStorage && !this.#done.has(partition)

@@ -13,7 +13,7 @@ import { hash64FromHex, hexOf } from '../../core/hash64.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { firstHashOf, keyHash } from '../../core/ring/key-hash.ts'
-import { type PartitionId, partitionOf } from '../../core/ring/partition.ts'
+import { includesPartition, type PartitionId, partitionOf } from '../../core/ring/partition.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type {
   KeyRange,
@@ -39,7 +39,7 @@ import type { Refused } from './replica.ts'
 import { ScanLines, type ScanLinesDeps } from './scan-lines.ts'
 
 export interface ListDeps extends ScanLinesDeps {
-  readonly bootstrap: Pick<BootstrapState, 'isBootstrapping'>
+  readonly bootstrap: Pick<BootstrapState, 'isBootstrapping' | 'bootstrappingAmong'>
   readonly service: Pick<ReplicaService, 'isResyncing' | 'synced'>
   readonly clusterView: () => ClusterView
   readonly keyIndexes: KeyIndexes
@@ -298,12 +298,12 @@ function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, inde
   const { ring, settingsOf } = clusterView()
   const { settings } = settingsOf(bucket)
   const nowMs = msFromHybrid(hybrid.read(clock.now()))
-  const bootstrapping = partitions.filter((partition) => bootstrap.isBootstrapping(partition))
-  const leftOut = request.salvage ? [] : bootstrapping
-  const wanted = new Set(partitions).difference(new Set(leftOut))
-  const resyncing = [...wanted].filter((partition) => service.isResyncing(partition, settings))
+  const bootstrapping = bootstrap.bootstrappingAmong(partitions)
+  const leavesOut = bootstrapping.length > 0 && !request.salvage
+  const wanted = leavesOut ? partitions.filter((partition) => !bootstrap.isBootstrapping(partition)) : partitions
+  const resyncing = wanted.filter((partition) => service.isResyncing(partition, settings))
 
-  const candidates = wanted.size === 0 ? [] : keysIn(index, prefix, range, after?.key ?? '')
+  const candidates = wanted.length === 0 ? [] : keysIn(index, prefix, range, after?.key ?? '')
   const keys: ListedKey[] = []
   let end: ListPosition | null = null
   let examined = 0
@@ -317,7 +317,7 @@ function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, inde
     examined++
     lastExamined = key
     const partition = ring.partitionIdOf(bucket, key, settings.n)
-    if (!wanted.has(partition)) continue
+    if (!includesPartition(wanted, partitionOf(partition))) continue
     const entry = memtable.peek(partition, bucket, key)
     const listed = entry && listedKeyOfEntry(entry, nowMs)
     if (listed) keys.push(listed)

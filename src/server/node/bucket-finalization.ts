@@ -177,7 +177,13 @@ function inGeneration<Options extends BucketOptions>(options: Options, generatio
 }
 
 function fromGeneration(outcome: Outcome, generation: number): Outcome {
-  if (generation === 0 || !('context' in outcome) || !outcome.context) return outcome
+  if (generation === 0) return outcome
+  if (outcome.type !== 'page') return withGeneration(outcome, generation)
+  return { ...outcome, agreed: outcome.agreed?.map((read) => read && withGeneration(read, generation)) }
+}
+
+function withGeneration<Some extends Outcome>(outcome: Some, generation: number): Some {
+  if (!('context' in outcome) || !outcome.context) return outcome
   return { ...outcome, context: { ...outcome.context, generation } }
 }
 

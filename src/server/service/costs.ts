@@ -66,12 +66,14 @@ function countRead(load: Load, units: number, bytes: number): void {
   load.cost += units + bytes / BYTES_PER_UNIT
 }
 
-function countPage(load: Load, { keys, counted = 0, found = [], exported }: Page): void {
+function countPage(load: Load, { keys, counted = 0, found = [], agreed = [], exported }: Page): void {
   let bytes = 0
   for (const key of keys) bytes += key.length
   for (const { versions } of found) bytes += bytesOf(versions)
+  const read = agreed.filter((one) => one?.type === 'found')
+  for (const { versions } of read) bytes += bytesOf(versions)
   for (const line of exported?.lines ?? []) bytes += line?.text.length ?? 0
-  countRead(load, keys.length + counted + found.length, bytes)
+  countRead(load, keys.length + counted + found.length + read.length, bytes)
 }
 
 /** The size of the values that these parts carry. */

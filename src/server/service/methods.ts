@@ -391,6 +391,7 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
   if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
   if (request.mayCount === true) options.mayCount = true
   if (request.cursorPerKey === true) options.cursorPerKey = true
+  if (request.wantsValues === true) options.wantsValues = true
   if (request.salvage === true) options.salvage = true
   if (request.forDeletion !== undefined) options.forDeletion = request.forDeletion
   if (request.resizeRoom !== undefined) options.resizeRoom = request.resizeRoom
@@ -405,7 +406,15 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
 }
 
 /** A value from a snapshot gets the empty context that every read of an atomic key has. */
-function pageResult({ found, ...page }: Page, { bucket }: ListRequest, deps: MethodDeps): PageResult {
+function pageResult(
+  { found, agreed, ...page }: Page,
+  { principal, bucket }: ListRequest,
+  deps: MethodDeps,
+): PageResult {
+  if (agreed !== undefined) {
+    const requestAt = (at: number): KeyRequest => ({ principal, bucket, key: page.keys[at] as string })
+    return { ...page, agreed: agreed.map((read, at) => read && readResult(read, requestAt(at), deps)) }
+  }
   if (found === undefined) return page
   const states = found.map((value, at): ItemState => {
     const context = seal({ bucket, key: page.keys[at] as string }, EMPTY_CONTEXT, deps)

@@ -199,7 +199,8 @@ export interface TransactRequest
   readonly commitMs?: number
 }
 
-export interface ListRequest extends BucketRequest, Pick<ListOptions, 'forDeletion' | 'lines' | 'resizeRoom'> {
+export interface ListRequest
+  extends BucketRequest, Pick<ListOptions, 'forDeletion' | 'lines' | 'resizeRoom' | 'wantsValues'> {
   /** See `ListOptions`. Below `LIST_OFFSETS`. */
   readonly fromOffset?: number | undefined
   /** See `ListOptions`. */
@@ -322,7 +323,10 @@ export type TransactResult =
   | Rejected
 /** A value as an item of a page shows it. */
 export type ItemState = SnapshotValue & { readonly type: 'found'; readonly context: string | null }
-export type PageResult = Omit<Page, 'found'> & { readonly found?: readonly ItemState[] }
+export interface PageResult extends Omit<Page, 'found' | 'agreed'> {
+  readonly found?: readonly ItemState[]
+  readonly agreed?: readonly (GetResult | null)[]
+}
 export type ListResult = PageResult | Exclude<ListOutcome, Page> | Rejected
 
 /** A context that is too large to seal is null here, because one such key must not stop a feed. */

@@ -10,6 +10,8 @@ import type { Order } from './scan-order.ts'
 export interface Candidate extends ListPosition {
   /** Whether the key has a live value. Null if the replicas disagree. */
   isLive: boolean | null
+  /** Of the versions of the first replica that has listed the key. */
+  readonly digest: string
   /** Whether some replica holds a live value. */
   isLiveAnywhere: boolean
   /** The key's values, if the replicas agree and one has sent them. */
@@ -22,7 +24,6 @@ interface Answers {
 }
 
 interface FoundKey extends Candidate {
-  readonly digest: string
   readonly partition: Answers
   /** The number of replies that listed the key with this digest and liveness. */
   votes: number

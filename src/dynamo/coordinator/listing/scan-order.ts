@@ -5,7 +5,7 @@ import { hexOf } from '../../../core/hash64.ts'
 import { wordOfDigits } from '../../../core/hex.ts'
 import { compareText } from '../../../core/membership/identity.ts'
 import { firstHashOf, partitionOfHash } from '../../../core/ring/key-hash.ts'
-import { partitionOf } from '../../../core/ring/partition.ts'
+import { includesPartition, partitionOf } from '../../../core/ring/partition.ts'
 import type { ListPosition, ScanReply, ScanRequest } from '../../../support/protocol/listing-messages.ts'
 
 /** The position just before a partition's first key. */
@@ -37,12 +37,12 @@ export function isValidReply(reply: ScanReply, request: ScanRequest, partitions:
   const { keys, end, bootstrapping } = reply
   if (request.wantsCounts ? !hasValidCounts(reply, request) : reply.counts !== undefined) return false
   if (keys.length === 0 && end === null) return true
-  const listed = new Set(request.partitions.map(partitionOf))
-  const [first = 0] = listed
-  if (!request.salvage) for (const id of bootstrapping) listed.delete(partitionOf(id))
-  let previous = request.after ?? startOf(first, partitions)
+  const leftOut = new Set(request.salvage ? [] : bootstrapping.map(partitionOf))
+  let previous = request.after ?? startOf(partitionOf(request.partitions[0] ?? 0), partitions)
   for (const entry of keys) {
-    if (!hasHash(entry) || !listed.has(partitionAt(entry, partitions))) return false
+    if (!hasHash(entry)) return false
+    const partition = partitionAt(entry, partitions)
+    if (!includesPartition(request.partitions, partition) || leftOut.has(partition)) return false
     if (compare(previous, entry) >= 0) return false
     previous = entry
   }

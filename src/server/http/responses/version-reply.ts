@@ -137,11 +137,12 @@ export function describeSiblings(
   let space = bytesMax
   const path = keyPath(bucket, key)
   return versions.map((sibling) => {
-    const { version, ...fields } = describeVersion(sibling)
+    const fields = describeVersion(sibling)
+    const { version } = fields
     const { bytes } = sibling.content
     const fits = bytes.length <= space
     if (fits) space -= bytes.length
-    return { version, href: `${path}?sibling=${version}`, ...fields, ...(fits && valueField(bytes)) }
+    return Object.assign({ version, href: `${path}?sibling=${version}` }, fields, fits ? valueField(bytes) : null)
   })
 }
 

@@ -1,5 +1,5 @@
-// Adds the values to a page of keys. Each key is read like a GET, a few at a time and in the order of the page. A page
-// from a snapshot brings its values along.
+// Adds the values to a page of keys. A page from a snapshot brings its values along, and any other page brings those on
+// which the replicas have agreed. The remaining keys are read like the GETs of a batch, a few at a time and in order.
 //
 // Invariant: the page ends before the first key that it cannot hold, because of its size, the deadline or a failed
 // read, and its cursor is then the position after the preceding key. So no key is skipped, and every page makes
@@ -9,6 +9,7 @@ import type { KvService } from '../../service/kv-service.ts'
 import { OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
 import type { GetResult, ItemState, ListRequest, PageResult } from '../../service/requests.ts'
 import { endingInList } from '../batch/formats.ts'
+import { PlainCalls } from '../batch/plain-calls.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import { NO_ROOM, problemOfFailure, refusalOfRejected } from '../errors/failures.ts'
 import type { Sent } from '../errors/missed-quorums.ts'
@@ -36,7 +37,7 @@ type Read = Buffer | 'gone' | Problem
 const WINDOW_INITIAL = 4
 
 /**
- * Returns the JSON body of the page with its values. `page` must have `cursors`. `beganAtMs` is when the request began,
+ * Returns the JSON body of the page with its values. `page` must have `cursorAfter`. `beganAtMs` is when the request began,
  * by `performance.now()`.
  */
 export async function pageWithValues(
@@ -46,7 +47,7 @@ export async function pageWithValues(
   beganAtMs: number,
 ): Promise<Buffer | Problem> {
   const { keys, found } = page
-  const reads = found ? encodeFound(deps, request.bucket, keys, found) : await readAll(deps, request, keys, beganAtMs)
+  const reads = found ? encodeFound(deps, request.bucket, keys, found) : await readAll(deps, request, page, beganAtMs)
   return bodyOf(request, page, reads)
 }
 
@@ -80,14 +81,24 @@ function encodeFound(
 async function readAll(
   { service, scheduler, reserve, expect, sent }: ListingValuesDeps,
   request: ListRequest,
-  keys: readonly string[],
+  { keys, agreed }: PageResult,
   beganAtMs: number,
 ): Promise<readonly (Read | undefined)[]> {
   const { principal, caller, bucket, r, trace, expectConflict, timeoutMs = OPERATION_TIMEOUT_MS } = request
   const reads: (Read | undefined)[] = []
+  const calls = new PlainCalls(service)
   let bytesRead = 0
   let itemsRead = 0
   let isCut = false
+  const add = (key: string, index: number, outcome: GetResult): void => {
+    let read = itemOf(bucket, key, outcome, sent)
+    if (Buffer.isBuffer(read) && !reserve(read.length)) read = NO_ROOM
+    if (Buffer.isBuffer(read)) {
+      bytesRead += read.length
+      if (!expect(Math.min(PAGE_BYTES_MAX, Math.ceil(bytesRead / ++itemsRead) * keys.length))) isCut = true
+    } else if (read !== 'gone') isCut = true
+    reads[index] = read
+  }
   const run = async ({ key, index }: { readonly key: string; readonly index: number }): Promise<void> => {
     const leftMs = beganAtMs + timeoutMs - performance.now()
     if (index > 0 && (isCut || bytesRead >= PAGE_BYTES_MAX || leftMs <= 0)) return
@@ -109,15 +120,14 @@ async function readAll(
       times: 0,
       arrivedBeforeDrain: true,
     }
-    let read = itemOf(bucket, key, await service.call('get', options), sent)
-    if (Buffer.isBuffer(read) && !reserve(read.length)) read = NO_ROOM
-    if (Buffer.isBuffer(read)) {
-      bytesRead += read.length
-      if (!expect(Math.min(PAGE_BYTES_MAX, Math.ceil(bytesRead / ++itemsRead) * keys.length))) isCut = true
-    } else if (read !== 'gone') isCut = true
-    reads[index] = read
+    add(key, index, await calls.call('get', options))
   }
-  const chains = keys.map((key, index) => [{ key, index }])
+  const chains: { readonly key: string; readonly index: number }[][] = []
+  for (const [index, key] of keys.entries()) {
+    const outcome = agreed?.[index]
+    if (!outcome) chains.push([{ key, index }])
+    else if (!isCut) add(key, index, outcome)
+  }
   await scheduler.run({ chains, run, bytesRead: () => bytesRead, windowInitial: WINDOW_INITIAL })
   return reads
 }
@@ -136,9 +146,9 @@ function bodyOf(request: ListRequest, page: PageResult, reads: readonly (Read | 
       items.push(read)
       bytes += read.length
     } else if (index === 0 && read !== undefined && !Buffer.isBuffer(read)) {
-      const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursors?.[0], partial }
+      const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursorAfter?.(0), partial }
       return { ...read, fields: { ...read.fields, ...position } }
-    } else return encodePage({ keys, cursor: page.cursors?.[index - 1], more: true, ...flags }, items)
+    } else return encodePage({ keys, cursor: page.cursorAfter?.(index - 1), more: true, ...flags }, items)
   }
   return encodePage({ keys, cursor: page.cursor, more: page.more, ...flags }, items)
 }

@@ -92,6 +92,7 @@ export function listingRoute(app: FastifyInstance, deps: ListingRouteDeps): void
         trace,
         expectConflict: readOption(OPTIONS.expectConflict, headers),
         cursorPerKey: withValues && !withLines,
+        wantsValues: withValues && !withLines,
         ...(withLines && { lines: { from: fromPartition, to: toPartition } }),
         salvage: readFlag('salvage', query.salvage, 'bad-query'),
       }

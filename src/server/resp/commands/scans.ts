@@ -4,12 +4,11 @@
 // Binary keys are stored under other names (`binary-keys.ts`), so a pattern that starts with text needs a second
 // listing for them. The cursors of the second listing start at `LIST_OFFSETS`.
 
-import type { Page } from '../../../dynamo/coordinator/operations.ts'
 import { COLLECTION_TYPES } from '../../../core/atomic/collections.ts'
 import { checkPrefix } from '../../service/checks.ts'
 import { FIRST_PAGE, nextPage, type PagePosition } from '../../service/key-pages.ts'
 import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'
-import type { ListRequest } from '../../service/requests.ts'
+import type { ListRequest, PageResult } from '../../service/requests.ts'
 import { keyOfName, prefixesOfNames } from '../../../support/binary-keys.ts'
 import { holdsOtherKeys } from '../databases.ts'
 import { runOperations } from '../execution.ts'
@@ -43,7 +42,7 @@ function prefixesOf({ prefix }: Glob): readonly string[] {
 async function pageOf(
   { shared, target }: Execution,
   at: Pick<ListRequest, 'prefix' | 'cursor' | 'fromOffset' | 'limit' | 'mayCount' | 'salvage'>,
-): Promise<Page> {
+): Promise<PageResult> {
   const { databases, service } = shared
   const { bucket, principal, caller } = target
   if (caller.presence === 'gone') throw new ReplyError('ERR the connection is closed')
@@ -55,7 +54,7 @@ async function pageOf(
   return page
 }
 
-function sizeOf({ keys, counted = 0 }: Page): number {
+function sizeOf({ keys, counted = 0 }: PageResult): number {
   return keys.length + counted
 }
 

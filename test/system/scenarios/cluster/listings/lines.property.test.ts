@@ -7,33 +7,20 @@ import type { ListOptions, ListOutcome } from '../../../../../src/dynamo/coordin
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { exportLineOf } from '../../../../../src/support/export-record.ts'
 import { PAGE_LINE_CHARS } from '../../../../../src/support/protocol/listing-messages.ts'
-import { BUCKET, nodeOf, Scenario } from '../scenario.ts'
+import { BUCKET, nodeOf, type Scenario } from '../scenario.ts'
 import { hold } from '../transactions/transaction-helpers.ts'
-
-const KEYS = Array.from({ length: 8 }, (_, i) => `k${i}`)
-const STRICT = { bucket: BUCKET, sloppy: false, timeoutMs: 8000 }
-const PADDING = '<<a value that is long enough for a file>>'.repeat(2)
-const PARTITIONS = 8
-
-let writes = 0
-
-function change(through: Host, key: string, ttlMs?: number): Promise<{ type: string }> {
-  const node = nodeOf(through)
-  const { conflict } = node.getBucket(BUCKET).settings
-  const options = { ...STRICT, key, ...(ttlMs && { ttlMs }) }
-  writes++
-  if (conflict === 'counter') return node.coordinator.increment({ ...options, by: 1n })
-  if (conflict === 'set') return node.coordinator.update({ ...options, add: [`e${writes % 3}`], remove: ['e0'] })
-  const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(PADDING + writes) }
-  return node.coordinator.put({ ...options, content })
-}
-
-async function begin(bucket: Partial<BucketSettings>, nodes = 3, seed = 'lines'): Promise<Scenario> {
-  const s = await Scenario.begin({ nodes, seed, bucket, partitions: PARTITIONS })
-  for (const key of KEYS) await s.cluster.time.runToCompletion(change(s.r0, key))
-  await s.cluster.time.runFor(bucket.values === 'disk' ? 3000 : 100)
-  return s
-}
+import {
+  begin,
+  change,
+  KEYS,
+  PADDING,
+  PARTITIONS,
+  restartUnrepaired,
+  RETURNS,
+  scene,
+  STRICT,
+  withMissedChanges,
+} from './listing-scenes.ts'
 
 /** Lists the bucket in two ranges of partitions. The line of a key that must be read is null. */
 async function listed(s: Scenario, through: Host, options: Partial<ListOptions> = {}) {
@@ -78,35 +65,6 @@ const BUCKETS: Partial<BucketSettings>[] = [
   { conflict: 'set' },
 ]
 
-async function restartUnrepaired(s: Scenario): Promise<void> {
-  s.cluster.start(s.r1)
-  await s.until(() => {
-    for (const { node } of s.cluster.hosts) node?.components?.repairSwitches.set({ handoff: false, antiEntropy: false })
-    return s.r1.serving
-  })
-  await s.reunite()
-}
-
-/** Each brings back `r1`, which has missed the latest changes, or leaves it away. */
-const RETURNS: Record<string, (s: Scenario) => Promise<void>> = {
-  dead: async () => {},
-  stale: restartUnrepaired,
-  rebuilding: (s) => {
-    s.r1.disk.wipe()
-    return s.restart(s.r1)
-  },
-}
-
-const scene = fc.record({
-  seed: fc.nat().map(String),
-  nodes: fc.constantFrom(3, 4),
-  changes: fc.array(fc.tuple(fc.constantFrom(...KEYS, 'new'), fc.constantFrom('write', 'write', 'delete', 'expire')), {
-    minLength: 3,
-  }),
-  limit: fc.constantFrom(1, 3, 100),
-  busyKey: fc.constantFrom(...KEYS),
-})
-
 const CASES = BUCKETS.flatMap((bucket) => Object.keys(RETURNS).map((state) => [bucket, state] as const))
 
 test.for(CASES)(
@@ -114,15 +72,9 @@ test.for(CASES)(
   { timeout: 180_000 },
   async ([bucket, state]) => {
     const property = fc.asyncProperty(scene, async ({ seed, nodes, changes, limit, busyKey }) => {
-      const s = await begin(bucket, nodes, seed)
+      const s = await withMissedChanges(bucket, { seed, nodes, changes })
       const { time } = s.cluster
-      await s.kill(s.r1)
-      for (const [key, how] of changes) {
-        if (how === 'delete') await time.runToCompletion(nodeOf(s.r0).coordinator.delete({ ...STRICT, key }))
-        else await time.runToCompletion(change(s.r2, key, how === 'expire' ? 1500 : undefined))
-      }
       const keys = [...KEYS, 'new']
-      await time.runFor(1500)
       // These reads cannot repair the replica, because it is still away.
       const before = await read(s, s.r0, keys)
       await RETURNS[state]!(s)

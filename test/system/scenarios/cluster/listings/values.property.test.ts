@@ -1,0 +1,80 @@
+// Compares the values that a page brings along, because its replicas have agreed, with a quorum read of each key.
+
+import fc from 'fast-check'
+import { assert, expect, test } from 'vitest'
+import { sealContext } from '../../../../../src/core/causality/context-token.ts'
+import type { GetOutcome } from '../../../../../src/dynamo/coordinator/operations.ts'
+import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
+import { BUCKET, nodeOf, type Scenario } from '../scenario.ts'
+import { begin, change, KEYS, RETURNS, scene, STRICT, withMissedChanges } from './listing-scenes.ts'
+
+/** What an item shows of a key. */
+function shown(through: Host, key: string, outcome: GetOutcome) {
+  assert(outcome.type === 'found', outcome.type)
+  const values = outcome.versions.map(({ content, expiresAtMs }) => [String(Buffer.from(content!.bytes)), expiresAtMs])
+  return { etag: outcome.etag, values, context: sealContext(outcome.context, BUCKET, key, nodeOf(through).sealer) }
+}
+
+/** Checks each value that the page has, and returns the keys that have one. */
+async function listAndCompare(s: Scenario, through: Host, order?: 'asc', isContextStable = true): Promise<string[]> {
+  const options = { ...STRICT, prefix: '', limit: 100, cursor: null, wantsValues: true, order }
+  const page = await s.cluster.time.runToCompletion(nodeOf(through).coordinator.list(options))
+  assert(page.type === 'page', page.type)
+  const ignored = isContextStable ? {} : { context: null }
+  for (const [at, key] of page.keys.entries()) {
+    const agreed = page.agreed?.[at]
+    if (!agreed) continue
+    const read = shown(through, key, await s.get(through, STRICT, key))
+    expect({ ...shown(through, key, agreed), ...ignored }, key).toEqual({ ...read, ...ignored })
+  }
+  return page.keys.filter((_, at) => page.agreed?.[at]).sort()
+}
+
+const CASES = (['siblings', 'lww'] as const).flatMap((mode) =>
+  Object.keys(RETURNS).map((state) => [mode, state] as const),
+)
+
+test.for(CASES)('the values of a page in %s are what reads return, with a %s replica', async ([conflict, state]) => {
+  const property = fc.asyncProperty(scene, async (given) => {
+    const s = await withMissedChanges({ conflict, ordered: true }, given)
+    await RETURNS[state]!(s)
+    // A replica that rebuilds learns of further dots between the two reads.
+    await listAndCompare(
+      s,
+      state === 'dead' ? s.r0 : s.r1,
+      given.limit === 1 ? undefined : 'asc',
+      state !== 'rebuilding',
+    )
+  })
+  await fc.assert(property, { numRuns: 5, endOnFailure: true })
+})
+
+test('a healthy cluster agrees on every key, also after the bucket was cleared', async () => {
+  const s = await begin({ conflict: 'lww' })
+  const { time } = s.cluster
+  expect(await listAndCompare(s, s.r0)).toEqual(KEYS)
+  await time.runToCompletion(nodeOf(s.r0).clearBucket(BUCKET))
+  await time.runToCompletion(change(s.r0, 'k1'))
+  await time.runFor(100)
+  expect(await listAndCompare(s, s.r0)).toEqual(['k1'])
+})
+
+test('a stale local copy is left to a read', async () => {
+  const s = await withMissedChanges({ conflict: 'lww' }, { seed: 'stale', nodes: 3, changes: [['k0', 'write']] })
+  await RETURNS['stale']!(s)
+  expect(await listAndCompare(s, s.r1)).toEqual(KEYS.slice(1))
+})
+
+test.for([{ conflict: 'atomic' }, { conflict: 'set' }, { values: 'disk' }] as const)(
+  'the values of %j are left to reads',
+  async (bucket) => {
+    const s = await begin(bucket)
+    expect(await listAndCompare(s, s.r0)).toEqual([])
+  },
+)
+
+test('a page brings along at most a megabyte and one value', async () => {
+  const s = await begin({ conflict: 'lww', values: 'memory' })
+  for (const key of KEYS) await s.write(s.r0, 'x'.repeat(400_000), { w: 'all' }, key)
+  expect(await listAndCompare(s, s.r0)).toHaveLength(3)
+})
