@@ -152,16 +152,23 @@ test(
   },
 )
 
-test('a delete ends the same after the fast path, in batches and alone', { timeout: 120_000 }, async () => {
-  const results: Played[] = []
-  await fc.assert(
-    fc.asyncProperty(script, async (given) => {
-      results.push(await playEveryWay(given, { method: 'delete', options: OPTIONS }, false))
-    }),
-    { numRuns: RUNS },
-  )
-  expect(endsOf(results)).toContain('deleted strict')
-})
+test.for([
+  ['delete', 'deleted strict'],
+  ['touch', 'touched strict'],
+] as const)(
+  'a %s ends the same after the fast path, in batches and alone',
+  { timeout: 120_000 },
+  async ([method, end]) => {
+    const results: Played[] = []
+    await fc.assert(
+      fc.asyncProperty(script, async (given) => {
+        results.push(await playEveryWay(given, { method, options: { ...OPTIONS, ttlMs: 3000 } }, false))
+      }),
+      { numRuns: RUNS },
+    )
+    expect(endsOf(results)).toContain(end)
+  },
+)
 
 test('a write ends the same in batches and alone', { timeout: 120_000 }, async () => {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }

@@ -1,4 +1,4 @@
-// The read before a PUT or a DELETE. Like a GET, it tries the fast path first (`fast-read.ts`).
+// The read before a PUT, a DELETE or a touch. Like a GET, it tries the fast path first (`fast-read.ts`).
 
 import type { KeyPlan } from '../plan.ts'
 import { RequestBatch } from '../request-batch.ts'
@@ -18,13 +18,14 @@ export function readBeforeWrite(deps: ReadingDeps, plan: KeyPlan, params: ReadPa
   if (needsRound) return readUnderCurrentSettings(deps, plan, params)
   return new Promise((resolve) => {
     const batch = new RequestBatch(deps)
+    const readPlan = params.readPlanOf(plan)
     // A write supersedes what its read has seen, so the read needs a context even if the client takes none.
     const call = { options: { ignoresContext: false } }
-    const fastPath = new ReadFastPath(deps, batch, plan, call, {
-      quorum: plan.r,
+    const fastPath = new ReadFastPath(deps, batch, readPlan, call, {
+      quorum: readPlan.r,
       isPaxosRead: false,
       conclude: (_at, keyState, nowMs, latestMs) => {
-        const found = agreedResult(deps, plan, batch.startedAt, keyState, nowMs, latestMs)
+        const found = agreedResult(deps, readPlan, batch.startedAt, keyState, nowMs, latestMs)
         if (found !== null) resolve({ plan, found })
         return found !== null
       },
