@@ -20,6 +20,6 @@ const records = wholeNumber('records', flags.records, 1000, USAGE)
 
 await inSession(async (session) => {
   const costs = await measureCosts(await startCluster(session, {}), records, rounds)
-  process.stdout.write(`${machineLine()}\n\nCPU µs for each key and each byte:\n${costs}`)
+  process.stdout.write(`${machineLine()}\n\nµs for each key and each byte:\n${costs}`)
   if (flags.write) publishCosts(costs)
 })

@@ -1,4 +1,4 @@
-// Measures the planner's costs of a backup and a restore: the CPU time of the command and of the nodes, for each key
+// Measures the planner's costs of a backup and a restore: the elapsed time and the command's CPU time, for each key
 // and each byte. They are fitted to two value sizes, after subtracting what a run with a single key costs.
 
 import { hash } from 'node:crypto'
@@ -6,11 +6,10 @@ import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Cluster } from '../../harness/cluster.ts'
 import { runCommand } from '../../harness/command.ts'
-import { threadCpuSeconds } from '../../harness/proc.ts'
 import { median } from '../../harness/statistics.ts'
 import { rewrite } from '../parts/manual.ts'
 import { printStatus, whole } from '../parts/report.ts'
-import { inRounds, warmUntilSteady } from '../parts/rounds.ts'
+import { inRounds } from '../parts/rounds.ts'
 import { publishPlans } from '../requests/publish.ts'
 import { costOf, type Total } from '../sizing/costs.ts'
 import { deleteBucket, untilOnDisk } from './buckets.ts'
@@ -19,8 +18,8 @@ const COSTS = 'src/tools/capacity/transfer-costs.ts'
 const BUCKET = 'costs'
 const BYTES = { key: 11, value: 100, largeValue: 4096 }
 
-/** CPU microseconds. */
-type Used = Readonly<Record<'command' | 'nodes', number>>
+/** Microseconds. */
+type Used = Readonly<Record<'command' | 'elapsed', number>>
 
 interface Sample extends Omit<Total, 'total'> {
   readonly rounds: readonly { readonly backup: Used; readonly restore: Used }[]
@@ -33,7 +32,7 @@ export async function measureCosts(cluster: Cluster, records: number, rounds: nu
   let rows = ''
   for (const conflict of ['siblings', 'atomic']) {
     const small = await sample(cluster, conflict, records, BYTES.value, rounds)
-    const large = await sample(cluster, conflict, Math.ceil(records / 10), BYTES.largeValue, rounds)
+    const large = await sample(cluster, conflict, Math.ceil(records / 4), BYTES.largeValue, rounds)
     const single = await sample(cluster, conflict, 1, BYTES.value, rounds)
     for (const command of ['backup', 'restore'] as const) {
       const fitted = (side: keyof Used): string => {
@@ -42,7 +41,7 @@ export async function measureCosts(cluster: Cluster, records: number, rounds: nu
         const { each, perByte } = costOf(totalOf(small), totalOf(large))
         return `${side}: { each: ${rounded(each)}, perByte: ${rounded(perByte)} }`
       }
-      rows += `  '${command}-${conflict}': { ${fitted('command')}, ${fitted('nodes')} },\n`
+      rows += `  '${command}-${conflict}': { ${fitted('command')}, ${fitted('elapsed')} },\n`
     }
   }
   return rows
@@ -69,12 +68,13 @@ async function sample(
   const isOnDisk = conflict !== 'atomic' && valueBytes === BYTES.largeValue
   const run = async (command: string, ...words: string[]): Promise<Used> => {
     printStatus(`${command} of ${whole(records)} ${conflict} records of ${valueBytes} bytes`)
-    const before = threadCpuSeconds(cluster.pids)
+    const startedAt = performance.now()
     const { summary, cpuMicros } = await runCommand(cluster.node(0), command, ...words)
+    const elapsed = 1000 * (performance.now() - startedAt)
     if (summary[command === 'backup' ? 'keys' : 'stored'] !== records)
       throw new Error(`${command} did not handle ${records} records: ${JSON.stringify(summary)}`)
     if (isOnDisk) await untilOnDisk(cluster, records * valueBytes)
-    return { command: cpuMicros, nodes: 1e6 * (threadCpuSeconds(cluster.pids) - before) }
+    return { command: cpuMicros, elapsed }
   }
   const input = join(folder.path, 'input')
   const file = join(folder.path, 'backup')
@@ -82,11 +82,14 @@ async function sample(
   await cluster.configure(BUCKET, { conflict, ...(isOnDisk && { values: 'disk' }) })
   await run('import', input, '--bucket', BUCKET)
   const round = async (): Promise<Sample['rounds'][number]> => {
+    // A short backup would otherwise share the cores with the work that the writes before it have left.
+    await cluster.quiet()
     const backup = await run('backup', file)
     await deleteBucket(cluster, BUCKET)
     return { backup, restore: await run('restore', file) }
   }
-  await warmUntilSteady(async () => (await round()).restore.nodes)
+  // The import and this round warm the nodes up. The command is a new process each time, as it is for its users.
+  await round()
   const results = await inRounds(rounds, round)
   await deleteBucket(cluster, BUCKET)
   return { records, bytes: records * (BYTES.key + valueBytes), rounds: results }

@@ -2,17 +2,19 @@
 
 import type { Cost } from './measured.ts'
 
-/** CPU microseconds on the reference core. `nodes` is the sum over three nodes that hold three copies. */
+/** Microseconds on the reference machine, whose cores the command shares with three nodes that hold three copies. */
 export interface TransferCost {
+  /** The CPU time of the command. */
   readonly command: Cost
-  readonly nodes: Cost
+  /** The time from start to end, in which the work of the command, the nodes and their disks overlaps. */
+  readonly elapsed: Cost
 }
 
 export type TransferCosts = Readonly<Record<`${'backup' | 'restore'}-${'siblings' | 'atomic'}`, TransferCost>>
 
 export const TRANSFER_COSTS: TransferCosts = {
-  'backup-siblings': { command: { each: 3.8, perByte: 0.031 }, nodes: { each: 14, perByte: 0.043 } },
-  'restore-siblings': { command: { each: 40, perByte: 0.045 }, nodes: { each: 130, perByte: 0.1 } },
-  'backup-atomic': { command: { each: 4, perByte: 0.026 }, nodes: { each: 17, perByte: 0.03 } },
-  'restore-atomic': { command: { each: 41, perByte: 0.059 }, nodes: { each: 120, perByte: 0.084 } },
+  'backup-siblings': { command: { each: 1.8, perByte: 0.03 }, elapsed: { each: 4.9, perByte: 0.036 } },
+  'restore-siblings': { command: { each: 22, perByte: 0.019 }, elapsed: { each: 90, perByte: 0.047 } },
+  'backup-atomic': { command: { each: 3.6, perByte: 0.024 }, elapsed: { each: 6.8, perByte: 0.022 } },
+  'restore-atomic': { command: { each: 25, perByte: 0.016 }, elapsed: { each: 54, perByte: 0.036 } },
 }

@@ -1,11 +1,10 @@
 // Estimates how long a full backup and its restore take on a planned cluster that serves nothing else.
 //
-// All data passes through one command, which runs on a machine like those of the nodes. The command's CPU time is added
-// to that of the busiest node, although the two partly overlap. The excess allows for disk waits, which are not
-// measured.
+// The command and the nodes work at the same time, so the estimate starts from the elapsed time of a measured run, not
+// from a sum of CPU times. More nodes can shorten it, but all data passes through one command and its network link.
 
 import { PARTITIONS } from './fleet.ts'
-import { type Cost, costFor, MEASURED_COPIES } from './measured.ts'
+import { type Cost, costFor } from './measured.ts'
 import type { CapacityPlan, CapacityQuery } from './plan.ts'
 import { TRANSFER_COSTS, type TransferCost, type TransferCosts } from './transfer-costs.ts'
 
@@ -33,22 +32,21 @@ export function backupPlanOf(
   const items = cache?.items ?? demand.items
   const bytes = items * demand.itemBytes
   const copies = Math.min(fleet.copies, fleet.nodes)
-  const cpuSeconds = (micros: Cost): number =>
-    (items * costFor(micros, demand.itemBytes)) / 1e6 / (query.coreSpeed ?? 1)
+  const secondsOf = (micros: Cost): number => (items * costFor(micros, demand.itemBytes)) / 1e6 / (query.coreSpeed ?? 1)
   const linkSeconds = bytes / limits.networkBytesPerSecond
 
   // The replica that sends a page does most of the nodes' work, and large partitions are read one at a time.
-  const backupSeconds = ({ command, nodes }: TransferCost): number =>
-    Math.max(cpuSeconds(command) + cpuSeconds(nodes), linkSeconds)
+  const backupSeconds = ({ elapsed }: TransferCost): number => Math.max(secondsOf(elapsed), linkSeconds)
 
   const partitionsAhead = PARTITIONS * Math.min(RESTORE_LIMITS.records / items, RESTORE_LIMITS.bytes / bytes)
   const replicaSets = Math.max(1, Math.min(partitionsAhead, RESTORE_LIMITS.batches, fleet.nodes / copies))
   // A coordinator sends each value to the other replicas. If every node is a replica, the nodes take turns as
   // coordinator.
   const coordinators = fleet.nodes === copies ? copies : Math.max(1, Math.min(partitionsAhead, fleet.nodes))
-  const restoreSeconds = ({ command, nodes }: TransferCost): number =>
+  const restoreSeconds = ({ command, elapsed }: TransferCost): number =>
     Math.max(
-      cpuSeconds(command) + cpuSeconds(nodes) / MEASURED_COPIES.write / replicaSets,
+      secondsOf(command),
+      secondsOf(elapsed) / replicaSets,
       linkSeconds * Math.max(1, (copies - 1) / coordinators),
     )
 

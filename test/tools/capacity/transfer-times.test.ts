@@ -7,10 +7,10 @@ import { BATCHES_IN_FLIGHT, HELD_BYTES_MAX, READ_AHEAD_FACTOR } from '../../../s
 import { runCli } from '../cli/fake-node.ts'
 import { QUESTION } from './example.ts'
 
-/** On the reference core, an item of 900 bytes costs the command 10 µs and the nodes 90 µs. */
+/** On the reference core, an item of 900 bytes takes 90 µs, during which the command works for 20. */
 const COST = {
-  command: { each: 10, perByte: 0 },
-  nodes: { each: 0, perByte: 0.1 },
+  command: { each: 20, perByte: 0 },
+  elapsed: { each: 0, perByte: 0.1 },
 }
 const COSTS = { 'backup-siblings': COST, 'backup-atomic': COST, 'restore-siblings': COST, 'restore-atomic': COST }
 
@@ -24,14 +24,16 @@ function secondsOf(items: number, more: Partial<CapacityQuery> = {}): number[] {
 
 it('follows the keys, their bytes and the core speed, until the network is the limit', () => {
   expect(secondsOf(0)).toEqual([0, 0])
-  expect(secondsOf(10e6)).toEqual([1000, 400])
-  expect(secondsOf(10e6, { coreSpeed: 2 })).toEqual([500, 200])
+  expect(secondsOf(10e6)).toEqual([900, 900])
+  expect(secondsOf(10e6, { coreSpeed: 2 })).toEqual([450, 450])
   // 9 GB at half of 125 MB/s take 144 s.
   expect(secondsOf(10e6, { coreSpeed: 100 })).toEqual([144, 144])
 })
 
 it('lets more nodes shorten a restore only if several partitions fit in what it reads ahead', () => {
-  expect(secondsOf(1e6, { nodes: 9 })).toEqual([100, 20])
+  expect(secondsOf(1e6, { nodes: 9 })).toEqual([90, 30])
+  // Eight sets of replicas would be faster than the command.
+  expect(secondsOf(1e6, { nodes: 24 })).toEqual([90, 20])
   expect(secondsOf(100e6, { nodes: 9 })).toEqual(secondsOf(100e6))
   expect(RESTORE_LIMITS).toEqual({
     records: 1024 * READ_AHEAD_FACTOR,
