@@ -173,7 +173,7 @@ function startReads(
 ): void {
   const { engines, hotKeys } = deps
   const { startedAt } = batch
-  if (call.options.salvage) return each(call, () => engine.get(call.options))
+  if (call.options.salvage) return each(call, (_item, at) => engine.get(optionsAt(call, at)))
   // No answer of an atomic bucket includes a context, so a coalesced read with one would be repeated until the
   // deadline.
   const dropsContext = call.options.context && engine === engines.registers

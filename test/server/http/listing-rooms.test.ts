@@ -110,3 +110,26 @@ test('a read that ends after its page has failed takes no room', async () => {
   failed?.resize(PAGE_BYTES_MAX)
   expect(await rooms.reserve(BUILDING_BYTES_MAX, 0)).not.toBeNull()
 })
+
+test.for(['siblings', 'lww', 'atomic'])(
+  'each item of a page in %s is what a GET of its key returns',
+  async (conflict) => {
+    // With two replicas, this node has a copy of some keys and must read the others.
+    await app.inject({ method: 'PUT', url: `/v1/buckets/${conflict}`, payload: { conflict, n: 2, ordered: true } })
+    for (const key of KEYS) await app.inject({ method: 'PUT', url: `/v1/kv/${conflict}/${key}`, payload: `of ${key}` })
+    const expected = []
+    for (const key of KEYS) {
+      const { body, headers } = await app.inject(`/v1/kv/${conflict}/${key}`)
+      expected.push({ key, etag: headers.etag, siblings: [{ text: body }] })
+    }
+    for (const query of ['', '&order=asc', '&r=1', '&salvage=true']) {
+      const { items } = (await app.inject(`/v1/kv/${conflict}?values=true${query}`)).json<{
+        items: { key: string }[]
+      }>()
+      expect(
+        items.toSorted((a, b) => a.key.localeCompare(b.key)),
+        query,
+      ).toMatchObject(expected)
+    }
+  },
+)
