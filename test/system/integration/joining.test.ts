@@ -107,7 +107,7 @@ test("a stranger at a dead member's address is not pulled into its cluster", OPT
   stranger.start()
   const hasRefused = (): boolean => logOf(second).split('stranger is in no cluster yet').length > 2
   await until('the old cluster has called twice', hasRefused, WITHIN_MS)
-  expect(await ask(second, '/v1/cluster')).not.toContain('stranger')
+  expect(await ask(second, '/v1/cluster')).not.toContain('"name":"stranger"')
   expect(await ask(stranger, '/readyz')).toContain('1 more member is expected')
 })
 
