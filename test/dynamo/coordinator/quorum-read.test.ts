@@ -321,6 +321,7 @@ test('the best-effort read before a write lowers its R when N falls below it', a
       time.after(1, () => done(member === 'x' ? { type: 'answered', keyState: null, ...facts } : { type: 'failed' }))
     },
     write: () => {},
+    localReader: () => null,
   }
   const reach = {
     enoughToWrite: () => undefined,
@@ -330,7 +331,7 @@ test('the best-effort read before a write lowers its R when N falls below it', a
       return 2
     },
   }
-  const shrinking = { ...deps, clusterView: () => view, replicas: replicas as Replicas }
+  const shrinking = { ...deps, clusterView: () => view, notServing: () => null, replicas: replicas as Replicas }
   const ofAll: KeyPlan = { ...plan, r: 3, options: { ...plan.options, r: 'all' } }
   const result = await time.runToCompletion(readCurrent(shrinking, reach as never, ofAll, null, null))
   expect(result).toMatchObject({ plan: { n: 1 }, found: { type: 'read' } })

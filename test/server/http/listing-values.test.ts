@@ -60,7 +60,9 @@ test('pages are bounded in bytes as encoded, and together hold every key once', 
 test('a page ends before a key that cannot be read, and leaves out one that is gone', async () => {
   for (const key of ['w', 'x', 'y', 'z']) await put(key, key)
   const [a, b, c, d] = (await list()).json<Page>().keys
-  const { get } = node.coordinator
+  const { get, list: listKeys } = node.coordinator
+  // The keys are read only if the replicas have not agreed on their values.
+  vi.spyOn(node.coordinator, 'list').mockImplementation((options) => listKeys({ ...options, wantsValues: false }))
   const failing = vi.spyOn(node.coordinator, 'get').mockImplementation(async (options) => {
     if (options.key === b) await node.coordinator.delete({ bucket: 'b', key: b, timeoutMs: 5000 })
     return options.key === c ? { type: 'not-serving', detail: 'the disk failed', receipt: RECEIPT } : get(options)
