@@ -2,7 +2,7 @@
 // and each byte. They are fitted to two value sizes, after subtracting what a run with a single key costs.
 
 import { hash } from 'node:crypto'
-import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { mkdtempDisposableSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Cluster } from '../../harness/cluster.ts'
 import { runCommand } from '../../harness/command.ts'
@@ -25,7 +25,7 @@ interface Sample extends Omit<Total, 'total'> {
   readonly rounds: readonly { readonly backup: Used; readonly restore: Used }[]
 }
 
-/** Returns the rows of `TRANSFER_COSTS` as source text. There are a tenth as many large records as small ones. */
+/** Returns the rows of `TRANSFER_COSTS` as source text. There are a quarter as many large records as small ones. */
 export async function measureCosts(cluster: Cluster, records: number, rounds: number): Promise<string> {
   // The first sync of a new cluster is no part of any cost.
   await cluster.quiet(300_000)
@@ -84,6 +84,8 @@ async function sample(
   const round = async (): Promise<Sample['rounds'][number]> => {
     // A short backup would otherwise share the cores with the work that the writes before it have left.
     await cluster.quiet()
+    // A backup that replaces a file also reads both files, to compare their keys.
+    rmSync(file, { force: true })
     const backup = await run('backup', file)
     await deleteBucket(cluster, BUCKET)
     return { backup, restore: await run('restore', file) }
