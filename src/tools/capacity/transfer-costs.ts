@@ -13,8 +13,8 @@ export interface TransferCost {
 export type TransferCosts = Readonly<Record<`${'backup' | 'restore'}-${'siblings' | 'atomic'}`, TransferCost>>
 
 export const TRANSFER_COSTS: TransferCosts = {
-  'backup-siblings': { command: { each: 1.8, perByte: 0.03 }, elapsed: { each: 4.9, perByte: 0.036 } },
-  'restore-siblings': { command: { each: 22, perByte: 0.019 }, elapsed: { each: 90, perByte: 0.047 } },
-  'backup-atomic': { command: { each: 3.6, perByte: 0.024 }, elapsed: { each: 6.8, perByte: 0.022 } },
-  'restore-atomic': { command: { each: 25, perByte: 0.016 }, elapsed: { each: 54, perByte: 0.036 } },
+  'backup-siblings': { command: { each: 0.73, perByte: 0.015 }, elapsed: { each: 5.6, perByte: 0.018 } },
+  'restore-siblings': { command: { each: 23, perByte: 0.023 }, elapsed: { each: 100, perByte: 0.047 } },
+  'backup-atomic': { command: { each: 2.1, perByte: 0.018 }, elapsed: { each: 6.9, perByte: 0.017 } },
+  'restore-atomic': { command: { each: 23, perByte: 0.026 }, elapsed: { each: 55, perByte: 0.051 } },
 }
