@@ -4,6 +4,7 @@
 
 import type { ESTree } from 'rolldown/utils'
 import { moduleOf } from './imports.ts'
+import { UNSHIPPED_SIMULATOR } from './modules.ts'
 import { checkSources, nameOf, references, type Source, violation, type Violation, visit } from './source.ts'
 
 type Kind = 'time' | 'randomness' | 'timer' | 'device'
@@ -147,4 +148,4 @@ function isVariable(parent: ESTree.Node, property: string): boolean {
   return !parent.type.endsWith('Specifier') && property !== 'label'
 }
 
-if (import.meta.main) checkSources('src/**/*.{ts,tsx}', bannedViolations)
+if (import.meta.main) checkSources(`{src/,${UNSHIPPED_SIMULATOR}}**/*.{ts,tsx}`, bannedViolations)

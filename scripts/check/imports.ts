@@ -1,5 +1,6 @@
 // Checks every import in `src` against the table in `modules.ts`, type imports included, and rejects cycles between
 // modules, between the files of one module, between the subfolders of a layered folder, and between scripts.
+// It also rejects a file of `src/simulator` that no command reaches.
 
 import { posix } from 'node:path'
 import {
@@ -9,15 +10,17 @@ import {
   OPEN_TO_ALL,
   PARTS,
   SCRIPTS_THAT_RUN_TESTS,
+  UNSHIPPED_SIMULATOR,
   type AllowedImports,
 } from './modules.ts'
 import { checkSources, references, violation, type Source, type Violation } from './source.ts'
 
 /**
- * The module of a project path, or null outside `src`: `replica` for `src/dynamo/replica/list.ts`, and `core` for
+ * The module of a project path, or null if it has none: `replica` for `src/dynamo/replica/list.ts`, and `core` for
  * `src/core/ring/partition.ts`. A module in the wrong part gets a name that no table lists, such as `dynamo/http`.
  */
 export function moduleOf(path: string): string | null {
+  if (path.startsWith(UNSHIPPED_SIMULATOR)) return 'simulator'
   const [top, part, name] = path.replace(/\.tsx?$/, '').split('/')
   if (top !== 'src' || part === undefined) return null
   const modules = PARTS[part]
@@ -46,7 +49,8 @@ export function importViolations(
     edges.set(from, targets)
   }
   for (const source of sources) {
-    if (source.path.startsWith('scripts/')) {
+    const from = moduleOf(source.path)
+    if (from === null && source.path.startsWith('scripts/')) {
       for (const { specifier, start } of references(source)) {
         if (!specifier?.startsWith('.')) continue
         const target = posix.join(source.path, '..', specifier)
@@ -58,7 +62,6 @@ export function importViolations(
       }
       continue
     }
-    const from = moduleOf(source.path)
     const allowed = from === null || !Object.hasOwn(modules, from) ? undefined : modules[from]
     if (from === null || allowed === undefined) {
       found.push(violation(source, 0, `module ${from ?? '(none)'} is not in the table of scripts/check/modules.ts`))
@@ -78,7 +81,8 @@ export function importViolations(
       }
       const target = posix.join(posix.dirname(source.path), specifier)
       const to = moduleOf(target)
-      if (to === null) fail(`${from} reaches outside src: ${target}`)
+      const leavesSrc = source.path.startsWith('src/') && !target.startsWith('src/')
+      if (to === null || leavesSrc) fail(`${from} reaches outside src: ${target}`)
       else if (to === from) {
         if (layerOf(source.path) === layerOf(target)) addEdge(source.path, target, source, start)
         else addEdge(layerOf(source.path), layerOf(target), source, start)
@@ -90,6 +94,21 @@ export function importViolations(
     }
   }
   return [...found, ...cycles(edges)]
+}
+
+/** The files of `src/simulator` to which no chain of imports leads from `src/main.ts`. Type imports count. */
+export function unreachedViolations(sources: readonly Source[]): Violation[] {
+  const sourceAt = new Map(sources.map((source) => [source.path, source]))
+  const reached = new Set(['src/main.ts'])
+  // The loop also visits the files that it adds.
+  for (const path of reached) {
+    const source = sourceAt.get(path)
+    for (const { specifier } of source ? references(source) : [])
+      if (specifier?.startsWith('.')) reached.add(posix.join(path, '..', specifier))
+  }
+  return sources
+    .filter(({ path }) => path.startsWith('src/simulator/') && !reached.has(path))
+    .map((source) => violation(source, 0, `no command reaches this file; move it to ${UNSHIPPED_SIMULATOR}`))
 }
 
 function refuseImport(from: string, allowed: AllowedImports, to: string, typeOnly: boolean): string | null {
@@ -123,4 +142,8 @@ function cycles(edges: ReadonlyMap<string, ReadonlyMap<string, Violation>>): Vio
   return found
 }
 
-if (import.meta.main) checkSources('{src/**/*.{ts,tsx},scripts/**/*.{ts,js}}', importViolations)
+if (import.meta.main)
+  checkSources('{src/**/*.{ts,tsx},scripts/**/*.{ts,js}}', (sources) => [
+    ...importViolations(sources),
+    ...unreachedViolations(sources),
+  ])

@@ -35,6 +35,12 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
   owned: null,
 }
 
+/**
+ * The part of the module `simulator` that no command reaches, and that therefore does not ship. It follows the same rules
+ * as the rest, so that its seeds are deterministic too.
+ */
+export const UNSHIPPED_SIMULATOR = 'scripts/simulator/'
+
 export interface AllowedImports {
   /** Modules whose values and types may be imported. */
   readonly values: readonly string[]

@@ -1,7 +1,7 @@
 // One attempt to catch a mutant, in a worker: a seed of the simulator, or a schedule of a partition property.
 
 import type { SeedResult } from '../../src/simulator/run.ts'
-import { WORKLOADS } from '../../src/simulator/workloads.ts'
+import { WORKLOADS } from '../simulator/workloads.ts'
 import { scheduleAt } from '../../test/partitions/check.ts'
 import { PROPERTIES } from '../../test/partitions/properties.ts'
 import { simulate } from '../../test/partitions/simulated.ts'

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { registerHooks } from 'node:module'
 import type { FaultKind, SeedPlan } from '../../src/simulator/plans/seed-plan.ts'
-import type { Workload } from '../../src/simulator/workloads.ts'
+import type { Workload } from '../simulator/workloads.ts'
 
 export interface Edit {
   readonly file: string

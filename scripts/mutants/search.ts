@@ -2,13 +2,13 @@
 // without the mutant. A mutant that fails to load, ends its worker or hangs is not caught.
 
 import { atomicPlanOf } from '../../src/simulator/atomic/plan.ts'
-import { bucketPlanOf } from '../../src/simulator/buckets/plan.ts'
-import { damagePlanOf } from '../../src/simulator/damage/plan.ts'
+import { bucketPlanOf } from '../simulator/buckets/plan.ts'
+import { damagePlanOf } from '../simulator/damage/plan.ts'
 import { dataTypePlanOf } from '../../src/simulator/data-types/plan.ts'
 import { planOf } from '../../src/simulator/plans/full-plan.ts'
-import { operatorPlanOf } from '../../src/simulator/operator/plan.ts'
-import { transactionPlanOf } from '../../src/simulator/transactions/plan.ts'
-import type { Workload } from '../../src/simulator/workloads.ts'
+import { operatorPlanOf } from '../simulator/operator/plan.ts'
+import { transactionPlanOf } from '../simulator/transactions/plan.ts'
+import type { Workload } from '../simulator/workloads.ts'
 import { type Attempt, attemptPool } from './attempt.ts'
 import { type Mutant, mutantEnvironment, workloadOf } from './mutant.ts'
 

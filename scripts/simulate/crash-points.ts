@@ -2,7 +2,7 @@
 // prints a table and a replay command for each failure. The exit status is 0 only if every point was checked and none
 // failed.
 
-import { type CrashPoint, pointNamed } from '../../src/simulator/crash-points/points.ts'
+import { type CrashPoint, pointNamed } from '../simulator/crash-points/points.ts'
 import {
   Judge,
   type PointFailure,
@@ -10,7 +10,7 @@ import {
   tableOf,
   WORKLOADS,
   type WorkloadResult,
-} from '../../src/simulator/crash-points/sweep.ts'
+} from '../simulator/crash-points/sweep.ts'
 import { commandOf } from './many-seeds.ts'
 import { inParallel, WorkerPool } from '../support/worker-pool.ts'
 

@@ -3,9 +3,9 @@
 
 import { counted } from '../../src/tools/command/text.ts'
 import { SIMULATE } from '../../src/simulator/reports/describe.ts'
-import { Report } from '../../src/simulator/reports/report.ts'
+import { Report } from '../simulator/reports/report.ts'
 import type { SeedResult } from '../../src/simulator/run.ts'
-import { flagsOf, type Workload } from '../../src/simulator/workloads.ts'
+import { flagsOf, type Workload } from '../simulator/workloads.ts'
 import { MUTANT_FLAGS } from '../mutants/mutant.ts'
 import { seedPool, type SeedTask, type TimedResult } from './seed-worker.ts'
 import { inParallel } from '../support/worker-pool.ts'

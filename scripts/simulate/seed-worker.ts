@@ -1,7 +1,7 @@
 // Runs seeds in the worker pool.
 
 import type { RunOptions, SeedResult } from '../../src/simulator/run.ts'
-import { type Workload, WORKLOADS } from '../../src/simulator/workloads.ts'
+import { type Workload, WORKLOADS } from '../simulator/workloads.ts'
 import { type PoolOptions, WorkerPool } from '../support/worker-pool.ts'
 
 export interface SeedTask extends Pick<RunOptions, 'isUnwatched' | 'stopAt'> {

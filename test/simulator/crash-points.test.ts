@@ -1,10 +1,10 @@
 // Runs a sample of `npm run simulate -- --crash-points`, and tests that its checker detects lost writes.
 
 import { describe, expect, test } from 'vitest'
-import { type Moment, nameOf, pointNamed, pointsOf } from '../../src/simulator/crash-points/points.ts'
-import type { StorageScript } from '../../src/simulator/crash-points/storage-script.ts'
-import { StorageWorkload } from '../../src/simulator/crash-points/storage-workload.ts'
-import { Judge, replayOf, tableOf, WORKLOADS } from '../../src/simulator/crash-points/sweep.ts'
+import { type Moment, nameOf, pointNamed, pointsOf } from '../../scripts/simulator/crash-points/points.ts'
+import type { StorageScript } from '../../scripts/simulator/crash-points/storage-script.ts'
+import { StorageWorkload } from '../../scripts/simulator/crash-points/storage-workload.ts'
+import { Judge, replayOf, tableOf, WORKLOADS } from '../../scripts/simulator/crash-points/sweep.ts'
 import { IS_RELEASE } from '../suites.ts'
 import { runScript } from './run-script.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { IoHash } from '../../src/simulator/machines/io-hash.ts'
-import { Report } from '../../src/simulator/reports/report.ts'
+import { Report } from '../../scripts/simulator/reports/report.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 
 function hashOf(atMs: number, channel: string, text: string): number {

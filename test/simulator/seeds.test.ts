@@ -3,9 +3,9 @@
 import { afterAll, expect, test } from 'vitest'
 import { runSeedTask, seedPool, type SeedTask } from '../../scripts/simulate/seed-worker.ts'
 import { planOf } from '../../src/simulator/plans/full-plan.ts'
-import { Report } from '../../src/simulator/reports/report.ts'
+import { Report } from '../../scripts/simulator/reports/report.ts'
 import type { SeedResult } from '../../src/simulator/run.ts'
-import { flagsOf, type Workload } from '../../src/simulator/workloads.ts'
+import { flagsOf, type Workload } from '../../scripts/simulator/workloads.ts'
 import { IS_RELEASE } from '../suites.ts'
 import { runScript } from './run-script.ts'
 

@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runSeed } from '../../src/simulator/run.ts'
 import { planOf } from '../../src/simulator/plans/full-plan.ts'
-import { type Ending, Shrinker, type Scenario } from '../../src/simulator/shrink.ts'
+import { type Ending, Shrinker, type Scenario } from '../../scripts/simulator/shrink.ts'
 import type { Actions } from '../../src/simulator/world.ts'
 
 const PLAN = { ...planOf(1), nodes: 5, buckets: [] }

@@ -3,12 +3,12 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import {
-  type Answer,
   type Call,
   type Condition,
   type Operation,
   whyNotLinearizable,
-} from '../../../src/simulator/checkers/atomic/linearizability.ts'
+} from '../../simulator/checkers/atomic/linearizability.ts'
+import type { Answer } from '../../../src/simulator/atomic/values.ts'
 import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import type { Answer as Response } from '../../harness/http-client.ts'

@@ -3,7 +3,26 @@
 import { decodeCollection, encodeHash, HASH } from '../../core/atomic/collections.ts'
 import type { Step, StepResult } from '../../core/atomic/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
-import type { Answer } from '../checkers/atomic/linearizability.ts'
+
+export type Refusal = 'wrong-type' | 'not-an-integer' | 'overflow'
+
+/** What an operation has told its client, as the checker compares it. */
+export interface Answer {
+  readonly isMet: boolean
+  readonly refusal?: Refusal
+  /** Whether the key had a value before, if the answer says so. */
+  readonly existed?: boolean
+  /**
+   * The value that a read found or an increment produced. This and the next three fields describe the key after the
+   * operation.
+   */
+  readonly value?: number
+  readonly length?: number
+  readonly hasTtl?: boolean
+  readonly revision?: number
+  /** For `execute`, the answer to each step. Of the other fields, only `revision` is then used. */
+  readonly results?: readonly Answer[]
+}
 
 /** A negative number becomes a hash. */
 export function contentOf(value: number): Content {

@@ -3,7 +3,7 @@
 // still succeed afterwards, and the corrupt files must be kept. Only a release run tries every crash.
 
 import { expect, test } from 'vitest'
-import { contentOf, differenceOf } from '../../../src/simulator/crash-points/content.ts'
+import { contentOf, differenceOf } from '../../../scripts/simulator/crash-points/content.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { type Directory, limitsOf, makeDirectory, type Plan, PLANS } from './directories.ts'

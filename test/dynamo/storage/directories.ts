@@ -5,7 +5,7 @@
 import { whole } from '../../../src/core/bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { encodeKeyState } from '../../../src/core/causality/key-state.ts'
-import { contentOf } from '../../../src/simulator/crash-points/content.ts'
+import { contentOf } from '../../../scripts/simulator/crash-points/content.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { ACTOR, openStorage, OTHER_ACTOR, keyStateOf } from './fixture.ts'

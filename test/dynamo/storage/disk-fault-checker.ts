@@ -4,7 +4,7 @@
 
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { QuorateError } from '../../../src/errors.ts'
-import { contentOf, differenceOf } from '../../../src/simulator/crash-points/content.ts'
+import { contentOf, differenceOf } from '../../../scripts/simulator/crash-points/content.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { cellsOf, clocksOf, type Directory, limitsOf, type Step } from './directories.ts'

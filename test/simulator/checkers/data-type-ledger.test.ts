@@ -4,7 +4,7 @@ import {
   incrementsIn,
   type Removal,
   whyWrong,
-} from '../../../src/simulator/checkers/causality/data-type-ledger.ts'
+} from '../../../scripts/simulator/checkers/causality/data-type-ledger.ts'
 
 const FINAL = { isFinal: true, keepsEach: false }
 const added = (fate: Addition['fate'], id = 0): Addition => ({ name: 'a', id, start: 10, fate })

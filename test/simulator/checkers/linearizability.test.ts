@@ -3,14 +3,14 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
-  type Answer,
   type Call,
   type Condition,
   type Expiry,
   type Operation,
   type Step,
   whyNotLinearizable,
-} from '../../../src/simulator/checkers/atomic/linearizability.ts'
+} from '../../../scripts/simulator/checkers/atomic/linearizability.ts'
+import type { Answer } from '../../../src/simulator/atomic/values.ts'
 
 const at = (start: number, end: number, call: Call, answer: Answer | null): Operation => ({ call, start, end, answer })
 const OK = { isMet: true }

@@ -1,7 +1,7 @@
 // The search for a serial order, on a register that operations set or append to.
 
 import { expect, test } from 'vitest'
-import { whyNoOrder } from '../../../src/simulator/checkers/atomic/serial-order.ts'
+import { whyNoOrder } from '../../../scripts/simulator/checkers/atomic/serial-order.ts'
 
 test.each([
   ['first', null],

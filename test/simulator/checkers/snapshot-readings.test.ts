@@ -1,7 +1,7 @@
 // How the readings of one snapshot are combined and compared.
 
 import { expect, test } from 'vitest'
-import { type Reading, shownIn, whyNotEqual } from '../../../src/simulator/checkers/atomic/snapshot-readings.ts'
+import { type Reading, shownIn, whyNotEqual } from '../../../scripts/simulator/checkers/atomic/snapshot-readings.ts'
 
 const reading =
   (isComplete: boolean) =>

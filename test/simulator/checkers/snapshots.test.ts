@@ -1,9 +1,10 @@
 // The checker of snapshots on histories that are known to be good or bad. Each snapshot is requested at 10 and granted at 20.
 
 import { expect, test } from 'vitest'
-import type { Answer, Expiry } from '../../../src/simulator/checkers/atomic/linearizability.ts'
-import { asSent, type Observed, type Sent, whyNoInstant } from '../../../src/simulator/checkers/atomic/snapshots.ts'
-import type { Part } from '../../../src/simulator/checkers/atomic/strict-serializability.ts'
+import type { Expiry } from '../../../scripts/simulator/checkers/atomic/linearizability.ts'
+import type { Answer } from '../../../src/simulator/atomic/values.ts'
+import { asSent, type Observed, type Sent, whyNoInstant } from '../../../scripts/simulator/checkers/atomic/snapshots.ts'
+import type { Part } from '../../../scripts/simulator/checkers/atomic/strict-serializability.ts'
 
 const TAKING = { start: 10, end: 20 }
 

@@ -3,13 +3,13 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { Expiry } from '../../../src/simulator/checkers/atomic/linearizability.ts'
+import type { Expiry } from '../../../scripts/simulator/checkers/atomic/linearizability.ts'
 import {
   asTransaction,
   type Part,
   type Transaction,
   whyNotSerializable,
-} from '../../../src/simulator/checkers/atomic/strict-serializability.ts'
+} from '../../../scripts/simulator/checkers/atomic/strict-serializability.ts'
 
 const put = (key: string, value: number, expiry: Expiry | null = null): Part => ({
   key,

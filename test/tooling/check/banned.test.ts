@@ -73,8 +73,8 @@ describe('banned globals', () => {
       expect(check(`src/${moduleName}/x.ts`, text)).toEqual([])
   })
 
-  test('the simulator may use timers and files, but not real time or randomness', () => {
-    const path = 'src/simulator/driver.ts'
+  test.each(['src', 'scripts'])('%s/simulator may use timers and files, but not real time or randomness', (top) => {
+    const path = `${top}/simulator/driver.ts`
     expect(check(path, "import { writeFileSync } from 'node:fs'\nsetImmediate(() => {})")).toEqual([])
     expect(check(path, 'export const seed = Math.random()')).toEqual([
       'Math.random is banned here: take randomness from Random',

@@ -1,7 +1,7 @@
 // The import check reports forbidden imports, and ignores text that only looks like one.
 
 import { describe, expect, test } from 'vitest'
-import { importViolations, moduleOf } from '../../../scripts/check/imports.ts'
+import { importViolations, moduleOf, unreachedViolations } from '../../../scripts/check/imports.ts'
 import { MODULES, PARTS, type AllowedImports } from '../../../scripts/check/modules.ts'
 import { parseSource, report } from '../../../scripts/check/source.ts'
 
@@ -119,6 +119,33 @@ describe('the import check', () => {
     }
     expect(check(files)).toEqual([
       'scripts/two.ts:1 import cycle: scripts/a/one.ts → scripts/two.ts → scripts/a/one.ts',
+    ])
+  })
+
+  test("the simulator's part in scripts follows the simulator's rules, and src must not import it", () => {
+    const files = {
+      'scripts/simulator/shrink.ts': "import '../../src/simulator/run.ts'\nimport '../../src/server/io/disk.ts'",
+      'scripts/simulator/workloads.ts': "import './shrink.ts'\nimport '../harness/ports.ts'",
+      'src/simulator/world.ts': "import '../../scripts/simulator/shrink.ts'",
+    }
+    expect(check(files)).toEqual([
+      'scripts/simulator/shrink.ts:2 simulator must not import io',
+      'scripts/simulator/workloads.ts:2 simulator reaches outside src: scripts/harness/ports.ts',
+      'src/simulator/world.ts:1 simulator reaches outside src: scripts/simulator/shrink.ts',
+    ])
+  })
+
+  test('a file of src/simulator that no command reaches is reported', () => {
+    const files = {
+      'src/main.ts': "await import('./simulator/run.ts')",
+      'src/simulator/run.ts': "import type { World } from './world.ts'",
+      'src/simulator/world.ts': '',
+      'src/simulator/shrink.ts': "import './run.ts'",
+      'scripts/simulate/run.ts': "import '../../src/simulator/shrink.ts'",
+    }
+    const found = unreachedViolations(Object.entries(files).map(([path, text]) => parseSource(path, text)))
+    expect(found).toMatchObject([
+      { path: 'src/simulator/shrink.ts', message: 'no command reaches this file; move it to scripts/simulator/' },
     ])
   })
 

@@ -7,7 +7,11 @@ import { Search, type Verdict } from '../../../scripts/mutants/search.ts'
 import { runScript } from '../../simulator/run-script.ts'
 
 /** Replaces the simulation, so that a seed costs nothing. */
-const seedRuns = (code: string): Edit => edit('simulator/workloads.ts', 'ordinary: runSeed', `ordinary: () => ${code}`)
+const seedRuns = (code: string): Edit => ({
+  file: 'scripts/simulator/workloads.ts',
+  find: 'ordinary: runSeed',
+  replace: `ordinary: () => ${code}`,
+})
 const violates = (name: string): Edit => seedRuns(`({ simulatedMs: 1, violations: [{ guarantee: '${name}', at: 1 }] })`)
 
 test.for([

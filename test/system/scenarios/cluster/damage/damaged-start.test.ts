@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { HEADER_BYTES } from '../../../../../src/dynamo/storage/format/file-header.ts'
-import { runLoneNode } from '../../../../../src/simulator/damage/lone-node.ts'
+import { runLoneNode } from '../../../../../scripts/simulator/damage/lone-node.ts'
 import { DamagedCluster } from './damaged-cluster.ts'
 import { configure } from '../scenario.ts'
 

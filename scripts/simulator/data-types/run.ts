@@ -1,0 +1,89 @@
+// Runs one seed of counters, sets and maps: a few clients share one key of each type while faults come and go. Afterwards
+// every node must show the same value for each key, and that value must match the clients' ledger.
+
+import { withFollowers } from '../../../src/simulator/followers/plan.ts'
+import { checkHeldUpWrites } from '../faults/held-up-writes.ts'
+import { type RunOptions, runSeed, type SeedResult, type Stage } from '../../../src/simulator/run.ts'
+import { withStrain } from '../../../src/simulator/plans/strain-plan.ts'
+import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
+import type { World } from '../../../src/simulator/world.ts'
+import { DataTypeClient, EXPIRY_STEP_MS, type TypedKey } from './client.ts'
+import { DATA_TYPES, dataTypePlanOf } from '../../../src/simulator/data-types/plan.ts'
+
+const CLIENTS = 5
+/** There are two phases of this length. */
+const ACTIVE_MS = 2500
+/**
+ * Epochs end only while all members can sync, so a fault-free pause between the phases lets the first phase's actors
+ * retire.
+ */
+const CALM_MS_MAX = 3000
+const EPOCHS_TO_RETIRE = 4
+/** Faults that have not ended by then are cleared. */
+const FAULTS_END_MS = 60_000
+/** A key takes at most this many additions, so that a counter's powers of 4 fit in 64 bits. */
+const ADDITIONS_MAX = 31
+/** A key is replaced after this many additions. It gets the rest later, when the actors of its first writes may be retired. */
+const ADDITIONS_AT_FIRST = 16
+
+export async function runDataTypeSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {
+  const keys: TypedKey[] = []
+  let operationCount = 0
+
+  const keyOf = (bucket: TypedKey['bucket']): TypedKey => {
+    const last = keys.findLast((key) => key.bucket === bucket)
+    if (last?.isClosed === false && last.additions.length < ADDITIONS_AT_FIRST) return last
+    const key = { bucket, key: `k${keys.length}`, additions: [], removals: [], expires: keys.length % 2 === seed % 2 }
+    keys.push({ ...key, completed: new Set(), strict: new Set(), isClosed: false })
+    return keyOf(bucket)
+  }
+
+  const phase = async ({ world, faults }: Stage, number: number): Promise<void> => {
+    const { time } = world.cluster
+    const until = time.now + ACTIVE_MS
+    const isOver = (): boolean => time.now >= until
+    const clients = Array.from({ length: CLIENTS }, async (_, i) => {
+      const client = new DataTypeClient(world, `client-${number}-${i}`)
+      for (; !isOver(); operationCount++) {
+        await wait(time, client.random.exponential(world.plan.meanThinkMs))
+        const open = keys.filter(({ additions, isClosed }) => !isClosed && additions.length < ADDITIONS_MAX - 1)
+        const revisits = open.length > 0 && client.random.chance(number === 1 ? 0.05 : 0.6)
+        await client.operate(revisits ? client.random.pick(open) : keyOf(client.random.pick(DATA_TYPES)))
+      }
+      await client.finish()
+    })
+    await time.runToCompletion(Promise.all([...clients, faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+  }
+
+  const work = async (stage: Stage): Promise<void> => {
+    const { cluster } = stage.world
+    const epochNow = (): number => cluster.serving[0]?.node?.components?.membership.table?.epochs.current ?? 0
+    await phase(stage, 1)
+    const epoch = epochNow() + EPOCHS_TO_RETIRE
+    await cluster.time.runUntilCondition(() => epochNow() >= epoch, CALM_MS_MAX)
+    await phase(stage, 2)
+  }
+
+  const afterwards = async ({ world }: Stage): Promise<void> => {
+    // No value may expire between the reads of one key.
+    await world.cluster.time.runFor(3 * EXPIRY_STEP_MS)
+    await world.cluster.time.runToCompletion(Promise.all(keys.map((key) => judge(world, key))))
+    await checkHeldUpWrites(world, 'G20', DATA_TYPES)
+  }
+
+  const plan = withFollowers(withStrain(dataTypePlanOf(seed)))
+  const result = await runSeed(seed, { ...options, plan, work, afterwards })
+  return { ...result, operationCount }
+}
+
+async function judge(world: World, key: TypedKey): Promise<void> {
+  const { cluster, violations } = world
+  const client = new DataTypeClient(world, `final-${key.key}`)
+  const values = new Set<string>()
+  for (const host of cluster.serving) {
+    const read = await client.read(key, host, true)
+    if (read === null) violations.add('G11', `a read of ${key.bucket} ${key.key} fails after all faults have ended`)
+    else values.add(read.json)
+  }
+  if (values.size > 1) violations.add('G20', `${key.bucket} ${key.key} has not converged: ${[...values].join(' and ')}`)
+}

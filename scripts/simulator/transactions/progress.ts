@@ -1,0 +1,74 @@
+// Checks that a hot key stays usable. A transaction that times out breaks no rule of safety, so only these checks notice
+// a queue whose turns are wasted. They run after the faults have ended, when nothing excuses a failure.
+
+import type { World } from '../../../src/simulator/world.ts'
+import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
+import type { CommandAmbushes } from './ambushes.ts'
+import { Crowd } from './crowd.ts'
+
+const TIMEOUT_MS = 2000
+/** Each holder keeps the key for this long, so that chance in the network hardly changes the length of a turn. */
+const HOLD_MS = 25
+/** A few callers first show how long one turn at the key takes in this cluster. */
+const FEW_CALLERS = 3
+const MEASURED_TURNS = 8
+/**
+ * The crowd's timeout, in turns. A proposer keeps up to a tenth of a timeout for its reply, which must be too little to
+ * finish a turn. The queue would be six times as long as the timeout.
+ */
+const TIMEOUT_TURNS = 5
+const CROWD_CALLERS = 30
+/** The crowd is judged for this many turns after two timeouts, and must commit in this share of them. */
+const JUDGED_TURNS = 20
+const USED_SHARE_MIN = 1 / 2
+/** Resolving these one after the other would take twice `TIMEOUT_MS`. */
+const ABANDONED_CALLERS = 20
+const ABANDONED_TIMEOUT_MS = 30_000
+const QUEUEING_MS = 150
+
+/** A crowd whose queue is longer than its timeout must still use the key's turns. */
+export async function checkLongQueue(world: World, ambushes: CommandAmbushes): Promise<void> {
+  const { cluster, violations } = world
+  const { time } = cluster
+  const crowd = new Crowd(world, 'queue')
+  const { commitTimes } = crowd
+  ambushes.delayDecisions(HOLD_MS)
+  const limit = time.now + TIMEOUT_MS
+  await Promise.all(
+    Array.from({ length: FEW_CALLERS }, async (_, caller) => {
+      const host = cluster.serving[caller % cluster.serving.length]
+      while (commitTimes.length <= MEASURED_TURNS && time.now < limit)
+        if (!(await crowd.add(caller, host, TIMEOUT_MS))) break
+    }),
+  )
+  violations.judges('G25 progress in a long queue')
+  const first = commitTimes[0]
+  const last = commitTimes[MEASURED_TURNS]
+  if (first === undefined || last === undefined)
+    return violations.add('G25', `${FEW_CALLERS} callers commit only ${commitTimes.length} transactions on a hot key`)
+  const turnMs = (last - first) / MEASURED_TURNS
+  const timeoutMs = Math.ceil(TIMEOUT_TURNS * turnMs)
+  const from = time.now + 2 * timeoutMs
+  const until = from + JUDGED_TURNS * turnMs
+  await crowd.run(CROWD_CALLERS, timeoutMs, () => time.now >= until)
+  ambushes.delayDecisions(0)
+  const commits = commitTimes.filter((at) => at >= from && at < until).length
+  world.trace(`crowd commits ${commits} in ${JUDGED_TURNS} turns of ${turnMs.toFixed(1)} ms`)
+  if (commits < USED_SHARE_MIN * JUDGED_TURNS)
+    violations.add('G25', `a crowd commits ${commits} transactions on a hot key in the time for ${JUDGED_TURNS}`)
+  await crowd.checkCounters()
+}
+
+/** The queued transactions of a coordinator that has forgotten them must not each take a turn. */
+export async function checkAbandonedQueue(world: World, ambushes: CommandAmbushes): Promise<void> {
+  const { cluster, violations } = world
+  const crowd = new Crowd(world, 'abandoned')
+  const [forgetful, other = forgetful] = cluster.random.fork('abandoned queue').shuffle(cluster.serving)
+  ambushes.forgetAttemptsOn(crowd.hotKey)
+  for (let caller = 0; caller < ABANDONED_CALLERS; caller++) void crowd.add(caller, forgetful, ABANDONED_TIMEOUT_MS)
+  await wait(cluster.time, QUEUEING_MS)
+  ambushes.forgetAttemptsOn(null)
+  violations.judges('G25 progress after a lost coordinator')
+  if (!(await crowd.add(ABANDONED_CALLERS, other, TIMEOUT_MS)))
+    violations.add('G25', `a transaction fails behind ${ABANDONED_CALLERS} that their coordinator has forgotten`)
+}
