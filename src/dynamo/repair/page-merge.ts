@@ -1,4 +1,14 @@
-// Merges the pages of one partition's sync into the local replica, in time slices. It never joins a clock.
+// Merges one page of a peer's records into the local replica, as part of a partition's sync (`partition-sync.ts`).
+//
+// A page must not hold up requests, so it is merged in time slices. It may also not fit. To stop at the first record
+// that does not fit would leave a full node full, because the deletes behind that record are what frees room. So such a
+// record is skipped and noted in `Skips`, and the merge goes on.
+//
+// Tombstones may use the disk's reserve, but they can be purged only after their partition has synced completely. If the
+// reserve were spread over all partitions, none might complete. So the first partition in which a tombstone does not fit
+// gets the reserve to itself for the rest of the round.
+//
+// This file never joins the peer's clock. The sync does that at its end, if nothing was skipped.
 
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { type Conflict, decodeKeyState, type KeyState } from '../../core/causality/key-state.ts'
@@ -44,7 +54,7 @@ export class Skips {
    * The first partition in which a tombstone did not fit on disk. Once it is set, no other partition may use the disk
    * reserve.
    */
-  reservedFor: PartitionId | null = null
+  reserveOwner: PartitionId | null = null
   /** The resource that the skipped records needed. It is `disk` if both were short. */
   shortage: Shortage | null = null
 
@@ -54,13 +64,11 @@ export class Skips {
   }
 }
 
+/** `skipped`: the record did not fit. `done`: it is merged, or does not belong on this replica. */
 type Outcome = 'done' | 'skipped'
 
-/**
- * A sync, plus the memory that tombstones used when the page arrived. `tombstoneBytes` is 0 unless the storage was
- * full.
- */
 interface PageInProgress extends SyncInProgress {
+  /** The memory that tombstones used when the page arrived. It is 0 unless the storage was full. */
   readonly tombstoneBytes: number
 }
 
@@ -93,6 +101,7 @@ export async function mergePage(deps: PageMergeDeps, inProgress: SyncInProgress,
   throttle.noteWork(slicer.sliceMs)
 }
 
+/** Stores a packed record as it is if it can, and otherwise merges it like any other (`packed-records.ts`). */
 function mergePacked(deps: PageMergeDeps, sync: PageInProgress, name: KeyName, packed: PackedRecord): Outcome {
   const { replica, storage } = deps
   if (replica.sync.storeIfNew(name, packed.record, packed.bytes)) return 'done'
@@ -104,12 +113,12 @@ function mergePacked(deps: PageMergeDeps, sync: PageInProgress, name: KeyName, p
 
 function mergeKeyState({ replica }: PageMergeDeps, sync: PageInProgress, name: KeyName, arriving: KeyState): Outcome {
   const { partition, skips, tombstoneBytes } = sync
-  const isReserveOpen = skips.reservedFor === null || skips.reservedFor === partition
+  const isReserveOpen = skips.reserveOwner === null || skips.reserveOwner === partition
   const mayUseReserve = isReserveOpen && !bringsValue(arriving)
   const room = { mayUseReserve, tombstoneBytes }
-  const merged = replica.sync.merge(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), room)
-  if (typeof merged !== 'string') return 'done'
-  if (merged === 'disk' && mayUseReserve) skips.reservedFor = partition
-  skips.add(partition, merged)
+  const result = replica.sync.merge(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), room)
+  if (typeof result !== 'string') return 'done'
+  if (result === 'disk' && mayUseReserve) skips.reserveOwner = partition
+  skips.add(partition, result)
   return 'skipped'
 }

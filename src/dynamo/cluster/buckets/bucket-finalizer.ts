@@ -1,5 +1,9 @@
-// Changes a bucket's entry by a two-phase commit, where a merge of concurrent changes would be wrong. First the members
-// promise to accept no competing proposal (`bucket-voter.ts`). Then they commit the entry, the proposer last.
+// *Finalizes* a change of a bucket's entry: makes the members agree on it before it takes effect.
+//
+// Most changes of an entry simply spread, and concurrent ones are merged. That would be wrong for a change that decides
+// how keys are stored or which keys exist, because members would accept writes under an entry that then loses the merge.
+// Such a change takes a two-phase commit. First the members promise to accept no competing proposal (`bucket-voter.ts`).
+// Then they commit the entry, the proposer last.
 //
 // There are two kinds of proposal:
 // - One sets the fixed settings (`FIXED_SETTINGS`) or a reservation within the current generation. It needs every
@@ -61,9 +65,11 @@ export interface BucketFinalizerDeps extends BucketVoterDeps {
 
 interface Proposal {
   readonly bucket: string
+  /** The entry that the bucket is to get. */
   readonly next: BucketEntry
   /** This node's own promise. */
   readonly promise: OpenPromise
+  /** The other members whose promises are requested. */
   readonly asked: readonly string[]
   readonly absent: RolloverPlan['absent']
 }
@@ -105,7 +111,7 @@ export class BucketFinalizer {
     const proposal = this.#proposalOf(bucket, next, plan)
     this.#finalizing.add(bucket)
     try {
-      const refusal = (await this.#propose(proposal)) ?? (await this.#decide(proposal))
+      const refusal = (await this.#collectPromises(proposal)) ?? (await this.#decide(proposal))
       // The promise stays open, and `tick` resolves it as if the proposer were gone.
       if (refusal?.type === 'unconfirmed') return refusal
       if (refusal === null) {
@@ -140,9 +146,11 @@ export class BucketFinalizer {
     return { bucket, next, promise, asked, absent }
   }
 
-  async #propose({ bucket, next, promise, asked, absent }: Proposal): Promise<FinalizationRefusal | null> {
+  /** The first phase. Returns null once enough members have promised. */
+  async #collectPromises({ bucket, next, promise, asked, absent }: Proposal): Promise<FinalizationRefusal | null> {
     const { raisedQuorums, peers, voter, self } = this.#deps
-    const whyTooFew = (silent: readonly string[], rebuilding: readonly string[]): FinalizationRefusal | null => {
+    // The refusal, if the proposal cannot do without the promises of these members.
+    const refusalWithout = (silent: readonly string[], rebuilding: readonly string[]): FinalizationRefusal | null => {
       if (silent.length === 0) return null
       if (absent === null) return { type: 'members-unreachable', members: silent }
       // A member that is rebuilding may have lost both keys and promises.
@@ -154,7 +162,7 @@ export class BucketFinalizer {
     // Check locally first: if this node holds keys, the change can be refused even while other members are unreachable.
     const ownVote = voter.consider(bucket, next, promise)
     if (ownVote === HOLDS_KEYS) return { type: 'holds-keys' }
-    const earlyRefusal = whyTooFew(absent ?? peers.unreachable, [])
+    const earlyRefusal = refusalWithout(absent ?? peers.unreachable, [])
     if (earlyRefusal) return earlyRefusal
     const message = encodeProposal(PROPOSAL, promise, bucket, next, promise.rollover)
     const budgetMs = Math.min(this.#deps.budgetMs, FINALIZING_BUDGET_MS)
@@ -165,14 +173,14 @@ export class BucketFinalizer {
         votes.set(member, answer?.settings[0] ?? 'silent')
       }),
     )
-    const voted = (...wanted: Vote[]): string[] =>
+    const membersVoting = (...wanted: Vote[]): string[] =>
       [self, ...asked].filter((member) => wanted.includes(votes.get(member) ?? 'silent'))
-    if (voted(HOLDS_KEYS).length > 0) return { type: 'holds-keys' }
+    if (membersVoting(HOLDS_KEYS).length > 0) return { type: 'holds-keys' }
+    const willing = membersVoting(GRANTED, GRANTED_WHILE_REBUILDING, 'silent')
     // The rest have committed or promised a competing proposal, perhaps an identical one. The retry will see it.
-    const willing = voted(GRANTED, GRANTED_WHILE_REBUILDING, 'silent')
-    const busy = [...votes.keys()].filter((member) => !willing.includes(member))
-    if (busy.length > 0) return { type: 'contended', members: busy }
-    return whyTooFew([...(absent ?? []), ...voted('silent')], voted(GRANTED_WHILE_REBUILDING))
+    const contending = [...votes.keys()].filter((member) => !willing.includes(member))
+    if (contending.length > 0) return { type: 'contended', members: contending }
+    return refusalWithout([...(absent ?? []), ...membersVoting('silent')], membersVoting(GRANTED_WHILE_REBUILDING))
   }
 
   /** The second phase. Returns null once another member has committed, or if no other was asked. */
