@@ -29,6 +29,7 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
     'sliced-writes',
     'shell-word',
     'escape-text',
+    'spelling',
   ],
   core: null,
   errors: null,
@@ -53,7 +54,7 @@ export interface AllowedImports {
 }
 
 /** Importable from everywhere. */
-export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned', 'shell-word', 'escape-text']
+export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned', 'shell-word', 'escape-text', 'spelling']
 
 /** The one file that may compute the name of an import, because the user names the module. */
 export const LOADS_USER_CODE = 'src/tools/cli/merge-simulation.ts'
@@ -106,6 +107,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   'sliced-writes': { values: [], packages: [] },
   'shell-word': { values: [], packages: [], nodeModules: false },
   'escape-text': { values: [], packages: [], nodeModules: false },
+  spelling: { values: [], packages: [], nodeModules: false },
   main: { values: ['cli'], packages: [], nodeModules: false },
   core: { values: [], packages: ['xxhash-wasm'], nodeModules: false },
   capacity: { values: ['core'], packages: [], nodeModules: false },

@@ -45,11 +45,10 @@ export type OperationName = (typeof KEY | typeof LEASE)[number] | 'list' | 'dele
 /** An option's name as a header, as a query parameter, and as a field of an operation in a batch. */
 interface Names extends Readonly<Partial<Record<'header' | 'parameter' | 'field', string | undefined>>> {
   /**
-   * What the client and other stores call the option. It is set, even if empty, for each option that a write must not
-   * ignore. In its query, a write refuses every name of the option other than `parameter`. In its headers, it refuses
-   * the synonyms.
+   * Whether a write must not ignore the option. In its query, a write refuses every name of such an option other than
+   * `parameter`. In its headers, it refuses the synonyms (`support/spelling/synonyms.ts`).
    */
-  readonly synonyms?: readonly string[] | undefined
+  readonly isCritical?: boolean | undefined
 }
 
 export interface Option<T> extends Names {
@@ -61,8 +60,8 @@ export interface Option<T> extends Names {
 /** All options have one shape, which keeps their readers monomorphic. */
 function option<T>(names: Names, type: OptionType<T>, operations: readonly OperationName[], about: string): Option<T> {
   const description = type.wanted === '' ? about : `${about} It must be ${type.wanted}.`
-  const { header, parameter, field, synonyms } = names
-  return { header, parameter, field, synonyms, type, operations, description }
+  const { header, parameter, field, isCritical } = names
+  return { header, parameter, field, isCritical, type, operations, description }
 }
 
 /**
@@ -74,22 +73,6 @@ const ENTITY_TAGS: OptionType<string> = {
   schema: Type.String({ maxLength: BATCH_TAGS_CHARS_MAX }),
   pattern: /^(?:\*|[\t ,]*(?:W\/)?"[^"]*"[\s\S]*)$/,
 }
-
-const TTL_NAMES = [
-  'ttlSeconds',
-  'ttlMs',
-  'timeToLive',
-  'expiresIn',
-  'expire',
-  'expiry',
-  'expiration',
-  'expirationTtl',
-  'expireAfter',
-  'deleteAfter',
-  'ex',
-  'px',
-]
-const EXPIRY_TIME_NAMES = ['expiresAt', 'expiresAtMs', 'expireAt', 'deleteAt', 'exAt', 'pxAt']
 
 export const OPTIONS = {
   r: option(
@@ -129,31 +112,31 @@ export const OPTIONS = {
     'When the client stops waiting, in milliseconds since 1970 on the node’s clock. It shortens the timeout. An operation that would start later is refused with `deadline-passed`, whose `nowMs` is the node’s time.',
   ),
   ttl: option(
-    { header: 'quorate-ttl', parameter: 'ttl', field: 'ttl', synonyms: TTL_NAMES },
+    { header: 'quorate-ttl', parameter: 'ttl', field: 'ttl', isCritical: true },
     orNoExpiry(duration(1, TTL_SECONDS_MAX * 1000, 'seconds', '500ms, 60s, 5m, 1h or 7d')),
     EXPIRING,
     'Time until the value expires. Default: the bucket’s.',
   ),
   expires: option(
-    { header: 'quorate-expires', synonyms: EXPIRY_TIME_NAMES },
+    { header: 'quorate-expires', isCritical: true },
     DATE_TIME,
     EXPIRING,
     'Instead of Quorate-TTL: when the value expires, as a read has returned it. A time that has passed on the node’s clock, or is over 100 years ahead, gets `bad-request` with `"invalid": "expiry"`.',
   ),
   context: option(
-    { header: 'quorate-context', field: 'context', synonyms: ['causalContext', 'vclock', 'overwrite', 'replace'] },
+    { header: 'quorate-context', field: 'context', isCritical: true },
     token(4096),
     KEY,
     'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect. An increment ignores it.',
   ),
   expectConflict: option(
-    { header: 'quorate-expect-conflict', field: 'expectConflict', synonyms: [] },
+    { header: 'quorate-expect-conflict', field: 'expectConflict', isCritical: true },
     word(CONFLICT_MODES),
     [...KEY, ...LEASE, 'list', 'delete-prefix', 'watch', 'changes'],
     'The request is refused with `wrong-bucket-mode`, and changes nothing, unless the bucket has this mode. A bucket that is not configured has the default mode.',
   ),
   expectCluster: option(
-    { header: 'expect-cluster', synonyms: [] },
+    { header: 'expect-cluster', isCritical: true },
     TEXT,
     [...KEY, ...LEASE, 'list', 'delete-prefix', 'watch', 'changes'],
     'On any route: the request is refused with `wrong-cluster` unless this is the `id` in `/v1/cluster`.',
@@ -172,7 +155,7 @@ export const OPTIONS = {
     'Lets a copy of a key exceed the limits on siblings, collections and counters, as concurrent writes can. A batch then also stores content types and metadata that do not fit in headers.',
   ),
   idempotencyKey: option(
-    { header: 'idempotency-key', field: 'idempotencyKey', synonyms: ['idempotencyToken'] },
+    { header: 'idempotency-key', field: 'idempotencyKey', isCritical: true },
     quotable(IDEMPOTENCY_KEY_MAX),
     WRITE,
     'Requests with the same key within 24 h count as one write. In an atomic bucket the window is 5 minutes, or the key’s last 4096 such writes. A counter remembers its last 2048, and a set or map its last 128. Only the header takes quotes.',
@@ -202,33 +185,19 @@ export const OPTIONS = {
     'How long the caller would hold the lease to compute the value. It needs a bucket with eviction. A read may then return a token, a stale value or a negative entry. On a miss it waits for another holder, except in a batch.',
   ),
   leaseToken: option(
-    { header: 'quorate-lease-token', field: 'leaseToken', synonyms: [] },
+    { header: 'quorate-lease-token', field: 'leaseToken', isCritical: true },
     token(128),
     ['put', 'delete', ...LEASE, 'batch'],
     'The token from a lease read of this key. A PUT with it stores the computed value, and a DELETE records that the value does not exist. Both fail with `lease-lost` if the key was written or deleted since the grant.',
   ),
   ifMatch: option(
-    {
-      header: 'if-match',
-      field: 'ifMatch',
-      synonyms: [
-        'cas',
-        'xx',
-        'ifExists',
-        'ifRevision',
-        'ifVersion',
-        'ifUnmodifiedSince',
-        'prevExist',
-        'prevIndex',
-        'prevValue',
-      ],
-    },
+    { header: 'if-match', field: 'ifMatch', isCritical: true },
     ENTITY_TAGS,
     KEY,
     '`*` or entity tags. The request succeeds only if the current ETag is one of them. Weak tags never match.',
   ),
   ifNoneMatch: option(
-    { header: 'if-none-match', field: 'ifNoneMatch', synonyms: ['cas', 'nx', 'ifAbsent', 'ifNotExists', 'prevExist'] },
+    { header: 'if-none-match', field: 'ifNoneMatch', isCritical: true },
     ENTITY_TAGS,
     KEY,
     'On PUT and DELETE: `*`, to write only if the key has no live value. On GET and HEAD: `*` or entity tags; a match returns 304.',

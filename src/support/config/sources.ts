@@ -7,7 +7,8 @@ import { quote, showPath } from './messages.ts'
 import { isServiceLink } from './service-links.ts'
 import { SETTINGS, type Setting, type SettingName } from './settings.ts'
 import { HOME, straySyntaxOf } from './stray-syntax.ts'
-import { meantName } from './suggestions.ts'
+import { meantName } from '../spelling/match.ts'
+import { SYNONYMS } from '../spelling/synonyms.ts'
 import { parseJson } from './text-file.ts'
 import { unquote } from './units.ts'
 
@@ -139,9 +140,9 @@ function checkVariableName(name: string): Collected {
     return failed(word, `${cause}; write ${word}=VALUE, without spaces or quotes around the name`)
   }
   const known = [...variables, 'QUORATE_CONFIG'].map((variable) => variable.slice(ENV_PREFIX.length))
-  const near = meantName(stem.slice(ENV_PREFIX.length), known)
-  const takesSuffix = near !== null && variables.includes(ENV_PREFIX + near) && !near.endsWith(FILE_SUFFIX)
-  const meant = near === null ? null : ENV_PREFIX + near + (takesSuffix ? suffix : '')
+  const near = meantName(stem.slice(ENV_PREFIX.length), known, SYNONYMS.setting)
+  const takesSuffix = near !== undefined && variables.includes(ENV_PREFIX + near) && !near.endsWith(FILE_SUFFIX)
+  const meant = near === undefined ? undefined : ENV_PREFIX + near + (takesSuffix ? suffix : '')
   return failed(showPath(name), `${showPath(name)} is set, but there is no such setting${advice(meant)}`)
 }
 
@@ -181,7 +182,7 @@ function fromProperty(file: string, text: string, key: string, given: unknown): 
     return { candidates: candidates.map((candidate) => ({ ...candidate, isRepeated })), violations: [] }
   }
   const names = SETTINGS.map(({ name }) => name)
-  const meant = meantName(key.replace(ENV_PREFIX, ''), names)
+  const meant = meantName(key.replace(ENV_PREFIX, ''), names, SYNONYMS.setting)
   return failed(showPath(key), `${file}: there is no setting ${quote(key)}${advice(meant)}`)
 }
 
@@ -209,10 +210,10 @@ function hintOnPath(path: string): string {
   return cause === null ? '' : `; the path ${cause}`
 }
 
-function advice(meant: string | null): string {
-  if (meant !== null && /auth_?file$/i.test(meant))
+function advice(meant: string | undefined): string {
+  if (meant !== undefined && /auth_?file$/i.test(meant))
     return ` (did you mean ${meant}? It names the file that "quorate token create" writes)`
-  return meant === null ? ' ("quorate start --help" lists the settings)' : ` (did you mean ${meant}?)`
+  return meant === undefined ? ' ("quorate start --help" lists the settings)' : ` (did you mean ${meant}?)`
 }
 
 function reason(error: unknown): string {

@@ -5,6 +5,7 @@ import { withoutReferences } from '../../../scripts/harness/openapi.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { OPTIONS } from '../../../src/server/http/options.ts'
 import { narrowedContexts } from '../../../src/support/narrowed-context.ts'
+import { SYNONYMS } from '../../../src/support/spelling/synonyms.ts'
 import { startCluster } from './in-memory-node.ts'
 
 interface Schema {
@@ -103,7 +104,8 @@ test.each(WRITES)(
       const url = path.replaceAll(/\{\w+\}/g, 'any')
       return (await app.inject({ method: method.toUpperCase() as 'POST', url, query: { [name]: '1' } })).body
     }
-    for (const [name, { header = '', parameter, synonyms = [] }] of Object.entries(OPTIONS)) {
+    for (const [name, { header = '', parameter }] of Object.entries(OPTIONS)) {
+      const synonyms = new Map(Object.entries(SYNONYMS.option)).get(name)?.split(' ') ?? []
       if (takes('header', header) && !IGNORED_IN_QUERY.includes(name)) {
         // Signed URLs have the parameter `Expires`.
         const names = takes('query', parameter) || name === 'expires' ? synonyms : [name, header, ...synonyms]

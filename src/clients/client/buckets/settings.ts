@@ -1,6 +1,7 @@
 // Bucket settings as callers write them. The client imports nothing of the server, so a test checks that these tables
 // match the server's.
 
+import { BUCKET_SETTING_SEPARATORS, plainName } from '../../../support/spelling/match.ts'
 import { invalid, millisecondsOf, shown } from '../arguments.ts'
 import { ConflictError } from '../errors/errors.ts'
 import { type Fields, isRecord } from '../operations.ts'
@@ -40,7 +41,7 @@ export function canonicalSettings(given: unknown): Fields {
   const entries = Object.entries(given).filter(([, value]) => value !== undefined)
   return Object.fromEntries(
     entries.map(([spelling, value]) => {
-      const plain = spelling.toLowerCase().replaceAll(/[-_ ]/g, '')
+      const plain = plainName(spelling, BUCKET_SETTING_SEPARATORS)
       const name = plain === 'ttl' ? 'ttlSeconds' : SETTING_NAMES.find((known) => known.toLowerCase() === plain)
       // JSON would turn it into null, which means no limit.
       if (Number.isNaN(value)) throw invalid(`the setting ${shown(spelling)} cannot be NaN`)

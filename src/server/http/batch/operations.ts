@@ -5,7 +5,7 @@ import type { KvService } from '../../service/kv-service.ts'
 import type { RequestOf, ResultOf } from '../../service/methods.ts'
 import type { KeyRequest, GetResult } from '../../service/requests.ts'
 import { readAmount } from '../requests/increment.ts'
-import { adviceOnQuorums, isNearMiss } from '../errors/misspellings.ts'
+import { adviceOnQuorums, nearMissOf } from '../errors/misspellings.ts'
 import { OPTIONS } from '../options.ts'
 import { Refusal } from '../errors/problems.ts'
 import { readChanges, runUpdate, tooLong, UPDATE_BYTES_MAX } from '../requests/update.ts'
@@ -204,7 +204,7 @@ const NAME_CHARS_MAX = 80
 export function refuseUnknown(fields: Fields, known: ReadonlySet<string>, offered: ReadonlySet<string> = known): void {
   for (const name in fields) {
     if (known.has(name)) continue
-    const nearest = [...offered].find((one) => isNearMiss(name, one))
+    const nearest = nearMissOf(name, [...offered])
     const hint = nearest === undefined ? `the properties are: ${[...offered].join(', ')}` : `did you mean ${nearest}?`
     const properties = [name.slice(0, NAME_CHARS_MAX)]
     const advice = adviceOnQuorums(name, fields[name], known.has('r') ? 'operation' : 'request') ?? hint

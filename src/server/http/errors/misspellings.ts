@@ -2,7 +2,8 @@
 // success for a request that did something else than its sender meant. Unrelated names (cache busters, tracing) pass.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { editDistance } from '../../../support/config/nearest.ts'
+import { editDistance, namesFor, nearest, plainName } from '../../../support/spelling/match.ts'
+import { SYNONYMS } from '../../../support/spelling/synonyms.ts'
 import { BOOLEAN } from '../option-values.ts'
 import { HEADER_NAMES } from '../options.ts'
 import { Refusal } from './problems.ts'
@@ -31,20 +32,7 @@ const STANDARD_HEADERS = ['Idempotency-Key', 'If-Match', 'If-None-Match', 'Prefe
 
 const OUR_PREFIX = /^(?:x[-_])?quorate[-_]/i
 
-/** The names that other stores have for our parameters. */
-const SYNONYMS: ReadonlyMap<string, string> = new Map([
-  ['reverse', 'order'],
-  ['since', 'cursor'],
-])
-
-/** What other stores call N, as `letters` returns it. */
-const N_NAMES: ReadonlySet<string> = new Set(['n', 'nval', 'replicas', 'replicationfactor'])
-
-/** What other stores call R and W, as `wordsOf` returns it. It matches whole names, so `X-Consistent-Hash` passes. */
-const QUORUM_NAME =
-  /^(?:read|write|strong|strongly|strict|sloppy|basic|serial|require|required|min|use|[rw])*(?:consistent|consistency|quorums?|lineari[sz]able)(?:reads?|writes?|level|mode|size|[rw])*$|^(?:read|write)concern(?:level)?$|^strong(?:read)?$/
-/** These names mean other things too, such as a password or a pull request, so the value decides. */
-const SHORT_QUORUM_NAME = /^(?:[pd]?[rw]|rw|cl|acks|level|readlevel|writelevel)$/
+/** The values with which a name such as `level` asks for a quorum. */
 const QUORUM_VALUE = /^(?:|\d|1[0-5]|one|two|three|all|default|majority|strong|linearizable|(?:local_|each_)?quorum)$/i
 const VENDOR_PREFIX = /^x[-_](?:(?:riak|consul|ms|amz)[-_])?/i
 
@@ -71,7 +59,7 @@ export function unknownHeader(headers: IncomingHttpHeaders): string | null {
 /** The header of ours that `name` spells with a slip in its first word, such as `Qourate-W`. Null for other names. */
 export function headerMeantBy(name: string): string | null {
   const [, first = '', rest = ''] = /^(?:x[-_])?([a-z]{5,9})[-_](.{1,200})$/.exec(name) ?? []
-  if (first === 'quorate' || (first !== 'quorum' && editDistance(first, 'quorate', 1) > 2)) return null
+  if (first === 'quorate' || (first !== 'quorum' && editDistance(first, 'quorate') > 2)) return null
   if (rest.startsWith('meta-')) return headerTitle(`quorate-${rest}`)
   return REQUEST_HEADERS.find((ours) => letters(ours) === letters(rest)) ?? null
 }
@@ -83,7 +71,7 @@ export function mayAskForQuorum(name: string): boolean {
 
 export function asksForQuorum(name: string, value: string): boolean {
   const words = quorumWordsOf(name)
-  return QUORUM_NAME.test(words) || (SHORT_QUORUM_NAME.test(words) && QUORUM_VALUE.test(value))
+  return SYNONYMS.quorum.level.test(words) || (SYNONYMS.quorum.possibleLevel.test(words) && QUORUM_VALUE.test(value))
 }
 
 function quorumWordsOf(name: string): string {
@@ -127,7 +115,7 @@ export function adviceOnN(bucket: string = 'NAME', asked?: unknown): string {
  * mislead. Returns null for other names.
  */
 export function adviceOnQuorums(name: string, value: unknown, place: QuorumPlace): string | null {
-  if (N_NAMES.has(letters(name))) return adviceOnN()
+  if (namesFor(letters(name), SYNONYMS.quorum).includes('n')) return adviceOnN()
   const text = typeof value === 'object' ? '' : `${value as string}`
   const isMisspelled = /^[rw]$/.test(quorumWordsOf(name))
   return !isMisspelled && asksForQuorum(name, text) ? adviceOnConsistency(name, text, place) : null
@@ -142,17 +130,18 @@ export function refusalOfUnknownHeader(name: string, value: unknown): Refusal {
     return new Refusal('bad-header', detail, { fields: { header: name, nearest: 'Quorate-Context' } })
   }
   const metaName = /^meta(?:data)?(?:[-_](.{1,40}))?/.exec(name.replace(OUR_PREFIX, ''))
-  const nearest =
+  const meant =
     metaName === null
-      ? nearestName(name, [...OUR_HEADERS, ...STANDARD_HEADERS])
+      ? (nearest(name, [...OUR_HEADERS, ...STANDARD_HEADERS], () => Infinity, letters) ?? '')
       : `Quorate-Meta-${metaName[1] ?? '<name>'}`
-  const note = RESPONSE_HEADERS.includes(nearest) ? ', which has no effect in a request' : ''
+  const note = RESPONSE_HEADERS.includes(meant) ? ', which has no effect in a request' : ''
+  const isNear = nearMissOf(name, [meant]) !== undefined || editDistance(letters(name), letters(meant)) <= 1
   const others =
-    note === '' && (metaName !== null || isNearMiss(name, nearest) || distance(name, nearest) <= 1)
+    note === '' && (metaName !== null || isNear)
       ? ''
       : `. The request headers are ${REQUEST_HEADERS.join(', ')} and Quorate-Meta-<name>`
-  const detail = `unknown header ${quoted(name)}; the nearest valid name is ${nearest}${note}${others}`
-  return new Refusal('bad-header', detail, { fields: { header: name, nearest } })
+  const detail = `unknown header ${quoted(name)}; the nearest valid name is ${meant}${note}${others}`
+  return new Refusal('bad-header', detail, { fields: { header: name, nearest: meant } })
 }
 
 /**
@@ -165,51 +154,37 @@ export function refusalOfNearMiss(given: readonly string[], known: readonly stri
   }
   for (const name of given) {
     if (known.includes(name)) continue
-    const nearest = known.find((one) => isNearMiss(name, one))
-    if (nearest === undefined) continue
-    const detail = `unknown query parameter ${quoted(name)}; did you mean ${nearest}?`
-    return new Refusal('bad-query', detail, { fields: { parameter: name, nearest } })
+    const meant = nearMissOf(name, known)
+    if (meant === undefined) continue
+    const detail = `unknown query parameter ${quoted(name)}; did you mean ${meant}?`
+    return new Refusal('bad-query', detail, { fields: { parameter: name, nearest: meant } })
   }
   return null
 }
 
 /**
- * Whether `given` is probably a misspelling of `known`. Case, word separators and our header prefix are ignored. A
- * known name of four or more letters allows one edit; one of seven or more allows two if the first letter matches.
- * Shorter names allow none, because they would match too many unrelated parameters. A synonym counts too.
+ * Returns the known name of which `name` is a synonym or probably a misspelling. A known name of four or more letters
+ * allows one edit; one of seven or more allows two if the first letter matches. Shorter names allow none, because a
+ * near miss is refused, and they would match too many unrelated parameters.
  */
-export function isNearMiss(given: string, known: string): boolean {
-  const a = letters(given)
-  const b = letters(known)
-  if (SYNONYMS.get(a) === b) return true
-  const editsMax = b.length < 4 ? 0 : b.length >= 7 && a[0] === b[0] ? 2 : 1
-  return Math.abs(a.length - b.length) <= editsMax && distance(a, b) <= editsMax
+export function nearMissOf(name: string, known: readonly string[]): string | undefined {
+  const given = letters(name)
+  const editsMax = (ours: string): number => (ours.length < 4 ? 0 : ours.length >= 7 && given[0] === ours[0] ? 2 : 1)
+  // Lengths are cheaper to compare, and rule out most names.
+  const isAboutAsLong = (ours: string): boolean => Math.abs(given.length - ours.length) <= editsMax(ours)
+  const candidates = known.filter((one) => isAboutAsLong(letters(one)))
+  const synonym = namesFor(given, SYNONYMS.parameter).find((ours) => known.includes(ours))
+  return synonym ?? nearest(given, candidates, editsMax, letters)
 }
 
-/** Returns the closest name, or the first of several equally close ones. `known` must not be empty. */
-function nearestName(given: string, known: readonly string[]): string {
-  return known.reduce((best, name) => (distance(given, name) < distance(given, best) ? name : best))
-}
-
-/** A name without its case, its word separators and our header prefix. */
+/** A name without its case, our header prefix, a final `[]`, and a `-` or `_` between two letters. */
 export function letters(name: string): string {
-  return name
-    .slice(0, COMPARED_CHARS_MAX)
-    .replace(OUR_PREFIX, '')
-    .replace(/(?<=[a-z])[-_](?=[a-z])|\[\]$/gi, '')
-    .toLowerCase()
+  return plainName(name.slice(0, COMPARED_CHARS_MAX).replace(OUR_PREFIX, ''), /(?<=[a-z])[-_](?=[a-z])|\[\]$/gi)
 }
 
 /**
  * A name without its case, our header prefix and any separators. A leading `_` stays: it marks a library's own name.
  */
 export function wordsOf(name: string): string {
-  return name
-    .toLowerCase()
-    .replace(/(?!^)[^a-z0-9]/g, '')
-    .replace(/^x?quorate/, '')
-}
-
-function distance(first: string, second: string): number {
-  return editDistance(letters(first), letters(second), 1)
+  return plainName(name.toLowerCase(), /(?!^)[^a-z0-9]/g).replace(/^x?quorate/, '')
 }

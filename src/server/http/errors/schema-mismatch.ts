@@ -2,7 +2,7 @@
 // own errors describe one branch of a union at a time ("must be equal to constant"), so this walks the schema instead.
 
 import { Value } from 'typebox/value'
-import { isNearMiss } from './misspellings.ts'
+import { nearMissOf } from './misspellings.ts'
 import { quoted } from './wording.ts'
 
 /** The JSON Schema keywords that request schemas use. */
@@ -70,7 +70,7 @@ function mismatchesOfObject(schema: RequestSchema, given: ReadonlyMap<string, un
 
 function unknownProperties(names: readonly string[], known: readonly string[], path: string): Mismatch {
   const shown = names.slice(0, NAMED_PROPERTIES_MAX).map((name) => {
-    const nearest = known.find((one) => isNearMiss(name, one))
+    const nearest = nearMissOf(name, known)
     return nearest === undefined ? quoted(name) : `${quoted(name)} (did you mean ${nearest}?)`
   })
   if (names.length > shown.length) shown.push(`and ${names.length - shown.length} more`)

@@ -3,6 +3,7 @@
 // or be the rest of a value with an unencoded `&`. Ignoring it would destroy what the sender meant to keep.
 
 import type { FastifyRequest, FastifySchema, preValidationHookHandler } from 'fastify'
+import { plainName } from '../../../support/spelling/match.ts'
 import { Refusal } from '../errors/problems.ts'
 import type { RequestSchema } from '../errors/schema-mismatch.ts'
 import { quoted } from '../errors/wording.ts'
@@ -16,7 +17,7 @@ const TRACING =
   /^(?:(?:x|client|parent)?(?:req|request|correlation|trace|span)id|rid|traceparent|tracestate|baggage|b3|sentrytrace)$/
 
 export function isIncidental(parameter: string): boolean {
-  return INCIDENTAL.test(parameter) || TRACING.test(parameter.toLowerCase().replace(/[-_.]/g, ''))
+  return INCIDENTAL.test(parameter) || TRACING.test(plainName(parameter, /[-_.]/g))
 }
 
 /** What a delete of one key does, and what to use instead. */

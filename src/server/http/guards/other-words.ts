@@ -6,6 +6,8 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { namesFor } from '../../../support/spelling/match.ts'
+import { SYNONYMS } from '../../../support/spelling/synonyms.ts'
 import { looksLikeContext } from '../../service/checks.ts'
 import {
   adviceOnConsistency,
@@ -47,18 +49,12 @@ interface Vocabulary {
   readonly formOfOption: ReadonlyMap<string, string>
 }
 
-const ALL_OPTIONS: readonly Option<unknown>[] = Object.values(OPTIONS)
-
 /** Never another store's words, even on a route that lacks them: a client may send `?w=` with every request. */
 const OWN_PARAMETERS: ReadonlySet<string> = new Set(
-  ALL_OPTIONS.flatMap(({ parameter }) => parameter ?? []).map(letters),
+  Object.values(OPTIONS)
+    .flatMap(({ parameter }) => parameter ?? [])
+    .map(letters),
 )
-
-/** The names that imply an option's value, each with that value. For example, `nx` means `If-None-Match: *`. */
-const VALUES: ReadonlyMap<string, string> = new Map([
-  ...['nx', 'ifabsent', 'ifnotexists', 'xx', 'ifexists', 'prevexist'].map((word) => [word, '*'] as const),
-  ...['overwrite', 'replace'].map((word) => [word, 'latest'] as const),
-])
 
 /** Returns the refusal of the query, or else names the parameters that the route will ignore. */
 export function checkParameters(request: FastifyRequest, reply: FastifyReply): Refusal | null {
@@ -88,7 +84,8 @@ export function checkParameters(request: FastifyRequest, reply: FastifyReply): R
 
 /** The value can reverse what a name asks for: `overwrite=false` means `nx`. */
 function formMeantBy(forms: Vocabulary['formOfOption'], word: string, value: string): string | undefined {
-  const isReversed = forms.has(word) && VALUES.get(word) === 'latest' && BOOLEAN.parse(value) === false
+  const isReversed =
+    forms.has(word) && namesFor(word, SYNONYMS.optionValue).includes('latest') && BOOLEAN.parse(value) === false
   return forms.get(isReversed ? 'nx' : word)
 }
 
@@ -113,9 +110,6 @@ const HARMLESS_CHARS_MAX = 64
 const STANDARD_WORDS: ReadonlySet<string> = new Set(
   HEADER_NAMES.filter((name) => !name.startsWith('quorate-')).map(wordsOf),
 )
-const SYNONYM_WORDS: ReadonlySet<string> = new Set(
-  ALL_OPTIONS.flatMap(({ synonyms = [] }) => synonyms.map(wordsOf)).filter((word) => !STANDARD_WORDS.has(word)),
-).add('ttl')
 /** Applications and proxies use these names for other things too, so the value decides. */
 const CONTEXT_NAMES: readonly string[] = ['context', 'x-context']
 
@@ -129,7 +123,8 @@ export function refusalOfHeaders(request: FastifyRequest): Refusal | null {
     if (harmless.has(name)) continue
     const word = wordsOf(name.replace(/^x[-_](?:riak[-_])?/, ''))
     const isOurs = name.startsWith('quorate-')
-    const isSynonym = SYNONYM_WORDS.has(word) || CONTEXT_NAMES.includes(name)
+    const isListed = namesFor(word, SYNONYMS.option).length > 0 && !STANDARD_WORDS.has(word)
+    const isSynonym = isListed || word === 'ttl' || CONTEXT_NAMES.includes(name)
     if (isOurs || !(isSynonym || mayAskForQuorum(name) || headerMeantBy(name) !== null)) {
       if (harmless.size >= HARMLESS_MAX) harmless.clear()
       if (name.length <= HARMLESS_CHARS_MAX) harmless.add(name)
@@ -184,14 +179,15 @@ function vocabularyOf({ method, routeOptions }: FastifyRequest): Vocabulary {
   return vocabulary
 }
 
-/** For each name of an option that a write must not ignore, the form in which the route takes that option. */
+/** For each name of a critical option, the form in which the route takes that option. */
 function formsOfOptions(names: RouteNames): Map<string, string> {
   const forms = new Map<string, string>()
-  for (const option of ALL_OPTIONS) {
-    const { header = [], field = [], synonyms } = option
-    if (synonyms === undefined) continue
-    for (const word of new Set([header, field, synonyms].flat().map(wordsOf))) {
-      const form = formOf(option, names, VALUES.get(word))
+  const synonyms: Readonly<Record<string, string>> = SYNONYMS.option
+  for (const [name, option] of Object.entries(OPTIONS)) {
+    const { header = [], field = [], isCritical = false } = option
+    if (!isCritical) continue
+    for (const word of new Set([header, field, synonyms[name]?.split(' ') ?? []].flat().map(wordsOf))) {
+      const form = formOf(option, names, namesFor(word, SYNONYMS.optionValue)[0])
       // A name such as `cas` stands for either of two options.
       if (form !== null) forms.set(word, forms.has(word) ? `${forms.get(word)} or ${form}` : form)
     }

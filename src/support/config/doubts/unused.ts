@@ -4,7 +4,7 @@
 import { resolve } from 'node:path'
 import { shownPath, sourceOf } from '../diagnostics.ts'
 import { quote } from '../messages.ts'
-import { editDistance } from '../nearest.ts'
+import { editDistance } from '../../spelling/match.ts'
 import { parseValue } from '../parse-value.ts'
 import { SETTINGS, type SettingName } from '../settings.ts'
 import type { Candidate } from '../sources.ts'
@@ -88,7 +88,7 @@ function misspelledVariables({ env }: Reading): Doubt[] {
       /^[\s"'-]*(?:(?:EXPORT|SET)\s+)?([A-Z]+)[_.-]([\w.-]+)[\s"']*$/.exec(given.toUpperCase()) ?? []
     const meant = `QUORATE_${rest.replace(/[.-]/g, '_')}`
     const name = variables.get(meant)
-    if (name === undefined || env[meant] || editDistance(prefix, 'QUORATE', 1) > 1) return []
+    if (name === undefined || env[meant] || editDistance(prefix, 'QUORATE') > 1) return []
     const message = `The variable ${quote(given)} has no effect, because its name is not exactly ${meant}.`
     const advice = `Correct the name. ${CAUTIONS[name] ?? ''}`.trim()
     return [{ message, advice, isFinding: OF_DATA_OR_MEMBERS.includes(name) }]

@@ -11,16 +11,13 @@ import {
 } from '../../../core/membership/bucket-settings.ts'
 import { LEVEL_NAMES } from '../../../core/membership/setting-types.ts'
 import { parseBoolean, parseDuration, parseSize, unquote } from '../../../support/config/units.ts'
+import { BUCKET_SETTING_SEPARATORS, namesFor, plainName } from '../../../support/spelling/match.ts'
+import { SYNONYMS } from '../../../support/spelling/synonyms.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
 import { type CommandIo, warn } from '../terminal/command-io.ts'
 
 export const PROPERTIES: readonly string[] = [...SETTING_NAMES, 'preset']
-
-const ALIASES: ReadonlyMap<string, string> = new Map([
-  ['ttl', 'ttlSeconds'],
-  ['mode', 'conflict'],
-])
 
 const MODES: Readonly<Record<BucketSettings['conflict'], string>> = {
   siblings: 'keeps concurrent writes side by side, for you to merge (the default)',
@@ -55,8 +52,8 @@ export const PROPERTY_CHOICES: readonly string[] = Object.entries(CHOICES).flatM
 )
 
 export function propertyOf(spelling: string): string | undefined {
-  const plain = spelling.toLowerCase().replaceAll(/[-_ ]/g, '')
-  return ALIASES.get(plain) ?? PROPERTIES.find((known) => known.toLowerCase() === plain)
+  const plain = plainName(spelling, BUCKET_SETTING_SEPARATORS)
+  return namesFor(plain, SYNONYMS.bucketSetting)[0] ?? PROPERTIES.find((known) => known.toLowerCase() === plain)
 }
 
 /** Answers an unknown option that names a property, such as `--conflict lww`, with the right spelling. */

@@ -5,9 +5,9 @@
 import type { Command, Option } from 'commander'
 import { UsageError } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
-import { editDistance } from '../../../support/config/nearest.ts'
 import { parseBoolean } from '../../../support/config/units.ts'
-import { suggestionsFor } from './suggestions.ts'
+import { editDistance, namesFor } from '../../../support/spelling/match.ts'
+import { SYNONYMS } from '../../../support/spelling/synonyms.ts'
 
 export interface CommandLine {
   /** The words for commander to parse. */
@@ -73,7 +73,7 @@ function refuseOptionWithoutCommand(program: Command, word: string, argv: readon
   const flag = /^--[\w-]+/.exec(word)?.[0]
   if (flag === undefined || argv.includes('--help') || argv.includes('-h')) return
   const own = ['--help', ...program.options.flatMap(({ long }) => long ?? [])]
-  if (own.some((long) => editDistance(flag, long, 1) <= 1)) return
+  if (own.some((long) => editDistance(flag, long) <= 1)) return
   throw new UsageError(
     `error: unknown option '${flag}'; an option follows its command, as in "quorate start --port 7480"\n` +
       'In a container, the arguments replace the whole command, so begin them with "start --data /data".',
@@ -99,7 +99,9 @@ function subcommand(parent: Command, word: string): Command | undefined {
   if (word === parent.name() && parent.parent === null)
     throw new UsageError(`error: "${word}" is given twice; in a container, begin the arguments with the command`)
   const prefix = parent.parent === null ? '' : `${parent.name()} `
-  const meant = names.includes(word.toLowerCase()) ? [prefix + word.toLowerCase()] : suggestionsFor(parent.name(), word)
+  const synonyms = parent.name() === 'cluster' ? SYNONYMS.clusterCommand : SYNONYMS.command
+  const lower = word.toLowerCase()
+  const meant = names.includes(lower) ? [prefix + lower] : namesFor(lower, synonyms)
   if (meant.length === 0 && parent.parent === null) return undefined
   const advice =
     meant.length > 0

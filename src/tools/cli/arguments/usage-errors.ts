@@ -1,7 +1,8 @@
 // Keeps secrets out of the usage errors of commands that take one, and names the cause instead of repeating the words.
 
 import type { Command } from 'commander'
-import { meantName } from '../../../support/config/suggestions.ts'
+import { meantName } from '../../../support/spelling/match.ts'
+import { SYNONYMS } from '../../../support/spelling/synonyms.ts'
 
 /**
  * Removes the user's values from commander's errors. Commander repeats the words that it does not understand, as in
@@ -25,8 +26,8 @@ function withoutValues(text: string, command: Command): string {
     })
   if (known.includes(flag) && /\s/.test(next))
     return `error: ${flag} and what follows it are one argument; write ${flag}=VALUE, or give each as an item of its own\n`
-  const meant = meantName(flag, known)
-  return `error: unknown option '${flag}'\n${meant === null ? '' : `(Did you mean ${meant}?)\n`}`
+  const meant = meantName(flag, known, SYNONYMS.setting)
+  return `error: unknown option '${flag}'\n${meant === undefined ? '' : `(Did you mean ${meant}?)\n`}`
 }
 
 /** `excess` lists the arguments that no option has taken. */

@@ -10,7 +10,7 @@ import {
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { hintsWarning } from '../../command/hints-warning.ts'
 import { flagAt, jsonObject, objectsAt, parseJson, textAt } from '../../command/json-object.ts'
-import { nearest } from '../../../support/config/nearest.ts'
+import { meantName } from '../../../support/spelling/match.ts'
 import { counted, quote } from '../../command/text.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../terminal/command-io.ts'
 import { askerOf } from '../terminal/confirm.ts'
@@ -63,8 +63,8 @@ async function warnOfUnknownBucket(name: string, client: Client, io: CommandIo):
   const listing = jsonObject(parseJson(Buffer.from(response.body).toString()))
   const names = objectsAt(listing, 'buckets').flatMap((bucket) => textAt(bucket, 'name') ?? [])
   if (names.includes(name) || flagAt(listing, 'more')) return
-  const meant = nearest(name, names)
-  const advice = meant === null ? '"quorate bucket --all" lists the buckets' : `did you mean ${quote(meant)}?`
+  const meant = meantName(name, names)
+  const advice = meant === undefined ? '"quorate bucket --all" lists the buckets' : `did you mean ${quote(meant)}?`
   warn(io, `the bucket ${quote(name)} is unknown: it is not configured and holds no keys; ${advice}`)
 }
 

@@ -6,7 +6,7 @@ import { jsonBody } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
 import { jsonObject } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
-import { editDistance } from '../../../support/config/nearest.ts'
+import { nearest } from '../../../support/spelling/match.ts'
 import { holdsKeys } from '../bucket-reader.ts'
 import { salvageBucket } from './bucket-lines.ts'
 import { configuredBuckets, entriesIn, lookUpBucket } from '../buckets.ts'
@@ -16,9 +16,6 @@ import { isSalvage, type Run } from './run.ts'
 
 type Job = Pick<Run, 'file' | 'layout' | 'options' | 'connection'>
 
-/** Names are compared by this many characters, which bounds the work for thousands of buckets. */
-const COMPARED_LENGTH_MAX = 64
-
 /** `path` is the file that the job would replace. */
 export async function refuseUnknownBuckets(path: string, job: Job): Promise<void> {
   const { file, layout, options, connection } = job
@@ -27,8 +24,10 @@ export async function refuseUnknownBuckets(path: string, job: Job): Promise<void
   for (const name of layout.names) {
     if (configured.has(name) || (await mayHoldKeys(name, job))) continue
     if (((await earlierContents(path))?.keys ?? 0) === 0) return
-    const nearest = nearestTo(name, [...configured, ...(await listedBuckets(connection, isSalvage(options)))])
-    const advice = nearest === null ? 'check --bucket and --url' : `the nearest bucket is ${quote(nearest)}`
+    const known = [...configured, ...(await listedBuckets(connection, isSalvage(options)))]
+    const others = known.filter((other) => other !== name)
+    const meant = nearest(name, others)
+    const advice = meant === undefined ? 'check --bucket and --url' : `the nearest bucket is ${quote(meant)}`
     throw new CommandError(
       `the bucket ${quote(name)} has neither keys nor settings, so ${quote(file)} is kept as it is; ${advice}, or add --allow-empty to replace the file anyway`,
     )
@@ -51,13 +50,4 @@ async function listedBuckets(connection: Connection, withoutQuorum: boolean): Pr
   const path = `/v1/buckets?all=true${withoutQuorum ? '&salvage=true' : ''}`
   const answer = await connection.ask({ method: 'GET', path })
   return entriesIn(jsonObject(jsonBody(answer))).map(({ name }) => name)
-}
-
-function nearestTo(name: string, known: readonly string[]): string | null {
-  const compared = (text: string): string => text.slice(0, COMPARED_LENGTH_MAX).toLowerCase()
-  const ranked = known
-    .filter((other) => other !== name)
-    .map((other) => ({ other, edits: editDistance(compared(name), compared(other), 1) }))
-    .toSorted((a, b) => a.edits - b.edits)
-  return ranked[0]?.other ?? null
 }
