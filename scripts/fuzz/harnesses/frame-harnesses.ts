@@ -61,7 +61,7 @@ const frames = anyFrame.chain((frame) => withPayloads(frame)) as fc.Arbitrary<Fr
 function withPayloads(value: unknown, field = ''): fc.Arbitrary<unknown> {
   if (value instanceof Uint8Array)
     return PAYLOADS[field]?.grammar?.map((draft) => InputBuilder.render(draft, []).bytes) ?? fc.constant(value)
-  if (value === null || typeof value !== 'object') return fc.constant(value)
+  if (value === null || typeof value !== 'object' || value instanceof Map) return fc.constant(value)
   if (Array.isArray(value)) return fc.tuple(...value.map((item) => withPayloads(item)))
   return fc.record(Object.fromEntries(Object.entries(value).map(([name, item]) => [name, withPayloads(item, name)])))
 }

@@ -3,7 +3,7 @@
 //
 // To add an operation, append it to `OPS` and give it an entry in `CHANGES`. A new condition goes into `CONDITIONS` and
 // `HOLDS`. Operations, conditions and statuses are encoded as their indexes in these lists
-// (protocol/atomic-formats.ts), so the lists are append-only. An operation's name is also hashed into the fingerprint
+// (protocol/command-fields.ts), so the lists are append-only. An operation's name is also hashed into the fingerprint
 // of an idempotent command.
 
 import { type Content, NO_META } from '../causality/version.ts'

@@ -100,7 +100,7 @@ export interface LoadOptions {
   /** The digest of the caller's key state. If the local one matches, its values are not loaded and must not be used. */
   readonly expectDigest?: string | null
   /** If set, a damaged value is not fetched from other replicas, because the caller is repairing its own copy. */
-  readonly ownCopyOnly?: boolean
+  readonly ownCopyOnly?: boolean | undefined
 }
 
 export interface ReplicaDeps {

@@ -1,99 +1,122 @@
-// The requests and replies of atomic buckets (atomic/README.md). `atomic-formats.ts` packs and parses those that have
-// no layout here.
+// The requests and replies of atomic buckets (atomic/README.md).
 
 import { type Ballot, BALLOT_MAX } from '../../core/atomic/paxos.ts'
-import type { Command } from '../../core/atomic/proposal.ts'
-import type { StepResult } from '../../core/atomic/steps.ts'
-import type { PartitionId } from '../../core/ring/partition.ts'
-import { integer } from './fields.ts'
-import { BOOLEAN, BUCKET, type Field, LABEL, type Message, nullable, OPTIONAL_FLAG } from './layout.ts'
+import { inPlace } from '../../core/bytes.ts'
+import { LOCKING, MILLISECONDS, STEP, STEP_RESULT, TOKEN, WHOLE } from './command-fields.ts'
+import { CONFIG_VERSION, KEY_NAME } from './key-messages.ts'
+import {
+  allComputed,
+  BINARY,
+  BOOLEAN,
+  BUCKET,
+  computed,
+  type Field,
+  HASH,
+  INTEGER,
+  integerUpTo,
+  interned,
+  LABEL,
+  listOf,
+  type Message,
+  nullable,
+  type ObjectOf,
+  oneOf,
+  optional,
+  OPTIONAL_FLAG,
+  optionalNumber,
+  SAFE_INTEGER,
+  tuple,
+} from './layout.ts'
 
-export interface AtomicAddress {
-  readonly bucket: string
-  readonly key: string
-  readonly partition: PartitionId
-  readonly membersDigest: string
-  readonly settingsVersion: number
-}
+export const BALLOT: Field<Ballot> = integerUpTo(BALLOT_MAX)
+const REGISTER = nullable<Uint8Array>({ ...BINARY, pack: inPlace })
+
+const ADDRESS = { ...KEY_NAME, ...CONFIG_VERSION, settingsVersion: SAFE_INTEGER }
+export type AtomicAddress = ObjectOf<typeof ADDRESS>
 
 /** Asks an acceptor for the proposal that it holds and, unless it is a read, for a promise. */
-export interface PrepareRequest extends AtomicAddress {
-  readonly type: 'prepare'
-  /** A `sweep` is not granted while the receiver itself is proposing for the key. */
-  readonly purpose: 'read' | 'propose' | 'sweep' | 'stamped-read'
-  readonly ballot: Ballot
-  /** The ballot of the register that the sender already has. The reply leaves that register out. */
-  readonly known: Ballot
+export const PREPARE = {
+  request: {
+    ...ADDRESS,
+    /** A `sweep` is not granted while the receiver itself is proposing for the key. */
+    purpose: oneOf(['read', 'propose', 'sweep', 'stamped-read']),
+    ballot: computed(BALLOT),
+    /** The ballot of the register that the sender already has. The reply leaves that register out. */
+    known: computed(BALLOT),
+  },
+  reply: allComputed({
+    isGranted: BOOLEAN,
+    /** The highest ballot that the acceptor knows, for any key. */
+    highest: BALLOT,
+    /** The proposal that the acceptor holds. */
+    ballot: BALLOT,
+    isVote: BOOLEAN,
+    /** Null if the sender already has it, if the acceptor holds a tombstone or nothing, or if it grants no promise. */
+    register: REGISTER,
+    /**
+     * For a `stamped-read`: a number that changes when the acceptor restarts, or grants a `sweep` in the key's
+     * partition.
+     */
+    sweepStamp: optionalNumber(WHOLE),
+  }),
 }
+export type PrepareRequest = Message<'prepare', typeof PREPARE.request>
+export type PrepareReply = Message<'prepare', typeof PREPARE.reply>
 
 export function isReadOnlyPrepare({ purpose }: PrepareRequest): boolean {
   return purpose === 'read' || purpose === 'stamped-read'
 }
 
-export interface PrepareReply {
-  readonly type: 'prepare'
-  readonly isGranted: boolean
-  /** The highest ballot that the acceptor knows, for any key. */
-  readonly highest: Ballot
-  /** The proposal that the acceptor holds. */
-  readonly ballot: Ballot
-  readonly isVote: boolean
-  /** Null if the sender already has it, if the acceptor holds a tombstone or nothing, or if the promise is not granted. */
-  readonly register: Uint8Array | null
-  /** For a `stamped-read`: a number that changes when the acceptor restarts, or grants a `sweep` in the key's partition. */
-  readonly sweepStamp?: number | undefined
-}
-
 /** Asks an acceptor to vote for a proposal. */
-export interface AcceptRequest extends AtomicAddress {
-  readonly type: 'accept'
-  readonly ballot: Ballot
-  /** See `mayVote`. */
-  readonly after: Ballot | null
-  /** The dot under which the proposal is stored. */
-  readonly actor: string
-  readonly counter: number
-  /** A full acceptor refuses a proposal that adds data. */
-  readonly addsData: boolean
-  /** Null for a tombstone. */
-  readonly register: Uint8Array | null
+export const ACCEPT = {
+  request: {
+    ...ADDRESS,
+    ballot: computed(BALLOT),
+    /** See `mayVote`. */
+    after: computed(nullable(BALLOT)),
+    /** The dot under which the proposal is stored. */
+    actor: computed(interned(HASH)),
+    counter: computed(WHOLE),
+    /** A full acceptor refuses a proposal that adds data. */
+    addsData: BOOLEAN,
+    /** Null for a tombstone. */
+    register: REGISTER,
+  },
+  reply: allComputed({
+    isGranted: BOOLEAN,
+    highest: BALLOT,
+    /** Whether the vote is on a disk. */
+    durable: BOOLEAN,
+  }),
 }
+export type AcceptRequest = Message<'accept', typeof ACCEPT.request>
+export type AcceptReply = Message<'accept', typeof ACCEPT.reply>
 
-export interface AcceptReply {
-  readonly type: 'accept'
-  readonly isGranted: boolean
-  readonly highest: Ballot
-  /** Whether the vote is on a disk. */
-  readonly durable: boolean
+/** Forwards a `Command` to a primary replica, which proposes it together with its other commands for the key. */
+export const COMMAND = {
+  request: { ...ADDRESS, steps: listOf(STEP), token: nullable(TOKEN), ageMs: MILLISECONDS, locking: optional(LOCKING) },
+  reply: allComputed({
+    /** See `CommandResult` for `mismatch`, `too-old` and `locked`. */
+    verdict: oneOf(['done', 'mismatch', 'too-old', 'no-quorum', 'storage-full', 'locked']),
+    /** After `no-quorum` or `storage-full`: an acceptor may hold a proposal with the command. */
+    mayApply: BOOLEAN,
+    /** One for each step, if the verdict is `done`. */
+    results: listOf(STEP_RESULT),
+    /** How the acceptors answered in the last phase. */
+    answers: listOf(tuple(allComputed({ node: LABEL, answer: LABEL }))),
+    /** The number of acceptors that granted the request. `durable` counts those whose vote is on disk. */
+    granted: INTEGER,
+    durable: INTEGER,
+  }),
 }
-
-/** Forwards a command to a primary replica, which proposes it together with its other commands for the key. */
-export interface CommandRequest extends AtomicAddress, Command {
-  readonly type: 'command'
-}
-
-export interface CommandReply {
-  readonly type: 'command'
-  /** See `CommandResult` for `mismatch`, `too-old` and `locked`. */
-  readonly verdict: 'done' | 'mismatch' | 'too-old' | 'no-quorum' | 'storage-full' | 'locked'
-  /** After `no-quorum` or `storage-full`: an acceptor may hold a proposal with the command. */
-  readonly mayApply: boolean
-  /** One for each step, if the verdict is `done`. */
-  readonly results: readonly StepResult[]
-  /** How the acceptors answered in the last phase. */
-  readonly answers: readonly { readonly node: string; readonly answer: string }[]
-  /** The number of acceptors that granted the request. `durable` counts those whose vote is on disk. */
-  readonly granted: number
-  readonly durable: number
-}
+export type CommandRequest = Message<'command', typeof COMMAND.request>
+export type CommandReply = Message<'command', typeof COMMAND.reply>
 
 /** Asks a transaction's coordinator whether it will still remove the locks of this attempt. */
 export const ATTEMPT = {
   request: { attempt: LABEL },
   reply: { isRunning: BOOLEAN },
 }
-
-export const BALLOT: Field<Ballot> = { parse: (fields, at) => integer(fields, at, BALLOT_MAX) }
 
 /**
  * Asks for the receiver's highest ballot. The receiver refuses until it knows the bucket's generation

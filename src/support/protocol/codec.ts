@@ -8,8 +8,18 @@ import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr'
 import { Split } from '../../core/bytes.ts'
 import { QuorateError } from '../../errors.ts'
 import { unpack } from '../message-pack.ts'
-import type { Frame, GoodbyeFrame, HelloFrame } from './messages.ts'
+import {
+  type Frame,
+  GOODBYE_FRAME,
+  type GoodbyeFrame,
+  HEARTBEAT_FRAME,
+  type HeartbeatFrame,
+  type HelloFrame,
+  PROOF_FRAME,
+  type ProofFrame,
+} from './messages.ts'
 import { assertBounded, ELEMENTS_MAX } from './bounds.ts'
+import { formatOf } from './compile.ts'
 import {
   amount,
   binary,
@@ -17,8 +27,6 @@ import {
   integer,
   text,
   textOrNull,
-  enumValue,
-  DETAIL_BYTES_MAX,
   LABEL_BYTES_MAX,
   NAME_BYTES_MAX,
   TRACE_BYTES_MAX,
@@ -45,18 +53,9 @@ const FRAME_TYPES: readonly (Frame['type'] | undefined)[] = [
   'goodbye',
 ]
 
-const GOODBYE_REASONS: readonly GoodbyeFrame['reason'][] = [
-  'closing',
-  'protocol',
-  'wrong-cluster',
-  'bad-secret',
-  'unknown-member',
-  'name-taken',
-  'replaced',
-  'wrong-peer',
-  'duplicate',
-  'outdated',
-]
+const PROOFS = formatOf<ProofFrame>(PROOF_FRAME, 'proof')
+const HEARTBEATS = formatOf<HeartbeatFrame>(HEARTBEAT_FRAME, 'heartbeat')
+const GOODBYES = formatOf<GoodbyeFrame>(GOODBYE_FRAME, 'goodbye')
 
 const packr = new Packr({ useRecords: false })
 const unpackr = new Unpackr({ useRecords: false })
@@ -161,18 +160,7 @@ function frameFields(frame: Frame): readonly unknown[] {
     case 'reply':
       return REPLIES.pack([REPLY, frame.id, frame.time], frame.reply)
     case 'heartbeat':
-      return [
-        HEARTBEAT,
-        frame.sentAt,
-        frame.echo,
-        frame.wall,
-        frame.time,
-        frame.membersDigest,
-        frame.settingsDigest,
-        frame.synced,
-        ...(frame.gossip === undefined && frame.slowness === undefined ? [] : [frame.gossip ?? null]),
-        ...(frame.slowness === undefined ? [] : [frame.slowness]),
-      ]
+      return HEARTBEATS.pack(frame, [HEARTBEAT])
     case 'hello': {
       const hello = [
         HELLO,
@@ -197,9 +185,9 @@ function frameFields(frame: Frame): readonly unknown[] {
       return hello
     }
     case 'proof':
-      return [PROOF, frame.proof]
+      return PROOFS.pack(frame, [PROOF])
     case 'goodbye':
-      return [GOODBYE, GOODBYE_REASONS.indexOf(frame.reason), frame.detail]
+      return GOODBYES.pack(frame, [GOODBYE])
   }
 }
 
@@ -217,31 +205,13 @@ function parseFrame(fields: Fields): Frame {
     case REPLY:
       return { type: 'reply', id: integer(fields, 1), time: amount(fields, 2), reply: REPLIES.parse(fields, 3) }
     case HEARTBEAT:
-      if (fields.length !== 9 && fields.length !== 10) exactly(fields, 8)
-      return {
-        type: 'heartbeat',
-        sentAt: amount(fields, 1),
-        echo: fields[2] === null ? null : amount(fields, 2),
-        wall: amount(fields, 3),
-        time: amount(fields, 4),
-        membersDigest: text(fields, 5, LABEL_BYTES_MAX),
-        settingsDigest: text(fields, 6, LABEL_BYTES_MAX),
-        synced: amount(fields, 7),
-        ...((fields.length === 9 || (fields.length === 10 && fields[8] !== null)) && { gossip: binary(fields, 8) }),
-        ...(fields.length === 10 && { slowness: integer(fields, 9) }),
-      }
+      return HEARTBEATS.parse(fields, 1)
     case HELLO:
       return parseHello(fields)
     case PROOF:
-      exactly(fields, 2)
-      return { type: 'proof', proof: binary(fields, 1) }
+      return PROOFS.parse(fields, 1)
     case GOODBYE:
-      exactly(fields, 3)
-      return {
-        type: 'goodbye',
-        reason: enumValue(fields, 1, GOODBYE_REASONS),
-        detail: text(fields, 2, DETAIL_BYTES_MAX),
-      }
+      return GOODBYES.parse(fields, 1)
     default:
       return reject(0, 'a known frame')
   }
@@ -251,7 +221,8 @@ function parseFrame(fields: Fields): Frame {
 const ENCRYPTS_LINKS = 1
 const CLIENT_TLS = 2
 
-// A later version may append to its hello, so that both sides can still agree on the lower version.
+// A hello has no layout, because a later version may append to it, so that both sides can still agree on the lower
+// version.
 function parseHello(fields: Fields): HelloFrame {
   if (fields.length < 11) exactly(fields, 11)
   const nonce = binary(fields, 9)

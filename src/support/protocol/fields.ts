@@ -17,7 +17,7 @@ export const LABEL_BYTES_MAX = 512
 export const DETAIL_BYTES_MAX = 2048
 /** A `traceparent`, a space and a `tracestate`. */
 export const TRACE_BYTES_MAX: number = 55 + 1 + 512
-const UINT32_MAX = 0xffffffff
+export const UINT32_MAX = 0xffffffff
 
 export function reject(at: number, expected: string): never {
   throw new QuorateError('protocol', `malformed frame: field ${at} is not ${expected}`)
@@ -95,7 +95,7 @@ const RECURRING_MAX = 256
  * For a slot that has the same few values in nearly all messages. Each value is checked once and then interned, so that
  * the comparisons and lookups that follow work by pointer.
  */
-function recurring(parse: TextParser): TextParser {
+export function recurring(parse: TextParser): TextParser {
   const known = new Map<unknown, string>()
   return (fields, at) => {
     let value = known.get(fields[at])
@@ -107,14 +107,6 @@ function recurring(parse: TextParser): TextParser {
   }
 }
 
-export const bucket: TextParser = recurring((fields, at) => text(fields, at, STORED_NAME_BYTES_MAX, 1))
-export const membersDigest: TextParser = recurring(label)
-export const actor: TextParser = recurring(hash)
-
-export function key(fields: Fields, at: number): string {
-  return text(fields, at, KEY_BYTES_MAX, 1)
-}
-
 export function label(fields: Fields, at: number): string {
   return text(fields, at, LABEL_BYTES_MAX)
 }
@@ -123,10 +115,6 @@ export function label(fields: Fields, at: number): string {
 export function binary(fields: Fields, at: number): Uint8Array {
   const value = fields[at]
   return value instanceof Uint8Array ? value : reject(at, 'binary')
-}
-
-export function binaryOrNull(fields: Fields, at: number): Uint8Array | null {
-  return fields[at] === null ? null : binary(fields, at)
 }
 
 const HASH = /^[0-9a-f]{16}$/

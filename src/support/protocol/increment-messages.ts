@@ -1,12 +1,14 @@
 // The messages of counters.
 
 import type { Level } from '../../core/membership/bucket-settings.ts'
+import { CLIENT_TEXT } from './command-fields.ts'
 import { integer, LABEL_BYTES_MAX, reject, text } from './fields.ts'
 import {
   AMOUNT,
   BINARY,
   BOOLEAN,
   BUCKET,
+  constant,
   type Field,
   INTEGER,
   KEY,
@@ -17,8 +19,8 @@ import {
   oneOf,
   optional,
   SAFE_INTEGER,
-  textOf,
   tuple,
+  union,
 } from './layout.ts'
 
 /** The names of the coordinator's outcomes. They are sent by index, so only append. */
@@ -36,10 +38,8 @@ export const VERDICTS = [
 
 const GUARANTEES = ['strict', 'sloppy', 'eventual', 'linearizable'] as const
 
-/** The service has stricter limits. */
-const CLIENT_TEXT = textOf(2 ** 24)
-
 const BIG_INTEGER: Field<bigint> = {
+  shape: { kind: 'bigint', bits: 128 },
   parse: (fields, at) => {
     const digits = text(fields, at, LABEL_BYTES_MAX)
     return /^(?:0|-?[1-9]\d*)$/.test(digits) ? BigInt(digits) : reject(at, 'an integer')
@@ -47,8 +47,10 @@ const BIG_INTEGER: Field<bigint> = {
   pack: (value) => text([String(value)], 0, LABEL_BYTES_MAX),
 }
 
+const LEVEL_NAMES = ['one', 'quorum', 'all'] as const
 const LEVEL: Field<Level> = {
-  parse: (fields, at) => (['one', 'quorum', 'all'] as const).find((name) => name === fields[at]) ?? integer(fields, at),
+  shape: union(constant(...LEVEL_NAMES), INTEGER.shape),
+  parse: (fields, at) => LEVEL_NAMES.find((name) => name === fields[at]) ?? integer(fields, at),
 }
 
 const COUNTS = tuple({

@@ -1,49 +1,45 @@
-// The two ways to describe a message for `message-table.ts`. All checks are those of `fields.ts`.
-//
-// A `Layout` lists the fields of a message. The message's type follows from it, and two loops map any such message to a
-// positional array and back. V8 cannot specialize a loop that sees every message's shape, so the messages that each
-// client operation causes have an interface and a `Format` instead: a pair of functions that see one shape.
+// A layout lists the fields of a message, and is its only declaration. The message's type follows from it here, its
+// codec in `compile.ts`, and its generator for tests in `scripts/fuzz/arbitrary-frames.ts`.
 
+import { formatOf, type SlotCodec } from './compile.ts'
 import {
   amount,
   arrayOf,
   binary,
   boolean,
-  bucket,
-  exactly,
-  type Fields,
+  checked,
+  enumValue,
   hash,
   integer,
-  key,
   KEY_BYTES_MAX,
-  label,
+  LABEL_BYTES_MAX,
   listAt,
   NAME_BYTES_MAX,
+  recurring,
+  reject,
+  STORED_NAME_BYTES_MAX,
   text,
-  enumValue,
+  UINT32_MAX,
 } from './fields.ts'
 
-export interface Format<T> {
-  /** Appends the message's fields. Throws `protocol` if `parse` would reject a value that a client may have chosen. */
-  readonly pack: (message: T, to: unknown[]) => void
-  /** Reads the fields from `at` to the end of the array. */
-  readonly parse: (fields: Fields, at: number) => T
+export interface Field<T> extends SlotCodec<T> {
+  readonly shape: Shape
 }
 
-/** How a value is written to one slot of an array, and how it is checked and read back. */
-export interface Field<T> {
-  readonly parse: (fields: Fields, at: number) => T
-  /** If absent, the value is written unchanged, and `parse` checks it. */
-  readonly pack?: (value: T) => unknown
-  /**
-   * Only for trailing fields. An optional field is left out unless its value is truthy. If a later field is
-   * present, it is sent as null instead.
-   */
-  readonly optional?: { readonly isPresent: (fields: Fields, at: number) => boolean; readonly otherwise?: T }
-}
+/** The values that a field accepts, as data from which tests generate them. */
+export type Shape =
+  | { readonly kind: 'boolean' | 'amount' | 'binary' }
+  | { readonly kind: 'integer' | 'text'; readonly min: number; readonly max: number }
+  | { readonly kind: 'hex' | 'bigint'; readonly bits: number }
+  | { readonly kind: 'constant'; readonly values: readonly unknown[] }
+  | { readonly kind: 'list'; readonly item: Shape }
+  | { readonly kind: 'union'; readonly members: readonly Shape[] }
+  | { readonly kind: 'object'; readonly layout: Layout; readonly type?: string }
+  /** A value with rules that the other shapes cannot state. The generator knows it by its name. */
+  | { readonly kind: 'named'; readonly name: 'lock' | 'write-number' | 'text-pair' }
 
 /** Fields by their names. The order of the keys is the order on the wire. */
-export type Layout = Readonly<Record<string, Pick<Field<unknown>, 'parse'>>>
+export type Layout = Readonly<Record<string, Omit<Field<unknown>, 'pack'>>>
 
 /** The type of a field's values. */
 export type ValueOf<F> = F extends Pick<Field<infer T>, 'parse'> ? T : never
@@ -56,60 +52,92 @@ type Merged<T> = { [Name in keyof T]: T[Name] } & {}
 /** The object that a layout describes. It may leave out the fields that are `optional`. */
 export type ObjectOf<L> = Merged<Omit<Values<L>, OptionalNames<L>> & Partial<Pick<Values<L>, OptionalNames<L>>>>
 
-/** The message that a layout or a format describes. */
-export type Message<Type, Description> =
-  Description extends Format<infer T> ? T : Merged<{ readonly type: Type } & ObjectOf<Description>>
+/** The message that a layout describes. */
+export type Message<Type, L> = Merged<{ readonly type: Type } & ObjectOf<L>>
 
-type Slots = readonly Slot[]
-
-/** Every slot has the same shape, which keeps the two loops fast. */
-interface Slot {
-  readonly name: string
-  readonly parse: Field<unknown>['parse']
-  readonly pack: Field<unknown>['pack']
-  readonly optional: Field<unknown>['optional']
-}
-
-export const BOOLEAN: Field<boolean> = { parse: boolean }
-export const INTEGER: Field<number> = { parse: integer }
-export const SAFE_INTEGER: Field<number> = { parse: (fields, at) => integer(fields, at, Number.MAX_SAFE_INTEGER) }
-export const AMOUNT: Field<number> = { parse: amount }
-export const HASH: Field<string> = { parse: hash }
-export const BUCKET: Field<string> = { parse: bucket }
-export const KEY: Field<string> = { parse: key }
+export const BOOLEAN: Field<boolean> = { shape: { kind: 'boolean' }, parse: boolean }
+export const INTEGER: Field<number> = integerUpTo(UINT32_MAX)
+export const SAFE_INTEGER: Field<number> = integerUpTo(Number.MAX_SAFE_INTEGER)
+export const AMOUNT: Field<number> = { shape: { kind: 'amount' }, parse: amount }
+export const HASH: Field<string> = { shape: { kind: 'hex', bits: 64 }, parse: hash }
+export const BUCKET: Field<string> = interned(textOf(STORED_NAME_BYTES_MAX, 1))
+export const KEY: Field<string> = textOf(KEY_BYTES_MAX, 1)
 export const KEY_OR_EMPTY: Field<string> = textOf(KEY_BYTES_MAX)
-export const LABEL: Field<string> = { parse: label }
+export const LABEL: Field<string> = textOf(LABEL_BYTES_MAX)
 export const NAME: Field<string> = textOf(NAME_BYTES_MAX, 1)
-export const BINARY: Field<Uint8Array> = { parse: binary }
+export const BINARY: Field<Uint8Array> = { shape: { kind: 'binary' }, parse: binary }
 export const OPTIONAL_BINARY: Field<Uint8Array | undefined> = optional(BINARY)
-export const OPTIONAL_FLAG: Field<boolean> = {
-  parse: boolean,
-  optional: { isPresent: (fields, at) => fields[at] === true, otherwise: false },
+/** An optional flag that a message always has, as true or false. */
+export const OPTIONAL_FLAG: Field<boolean> = { ...BOOLEAN, optional: { placeholder: null, defaultsToFalse: true } }
+/** Like `optional(BOOLEAN)`, but with false in its slot if a later field is present. */
+export const TRAILING_FLAG: Field<boolean | undefined> = { ...optional(BOOLEAN), optional: { placeholder: false } }
+
+export function integerUpTo(max: number): Field<number> {
+  return { shape: { kind: 'integer', min: 0, max }, parse: (fields, at) => integer(fields, at, max) }
 }
 
-export function textOf(bytesMax: number, bytesMin: number = 0): Field<string> {
-  return { parse: (fields, at) => text(fields, at, bytesMax, bytesMin) }
+/** The limits count bytes. */
+export function textOf(max: number, min: number = 0): Field<string> {
+  return { shape: { kind: 'text', min, max }, parse: (fields, at) => text(fields, at, max, min) }
 }
 
+/** For a text that has the same few values in nearly all messages; see `recurring`. */
+export function interned(field: Field<string>): Field<string> {
+  return { ...field, parse: recurring(field.parse) }
+}
+
+/** A value travels as its position in `names`, so only append to them. */
 export function oneOf<const Name extends string | number>(names: readonly Name[]): Field<Name> {
-  return { parse: (fields, at) => enumValue(fields, at, names), pack: (name) => integer([names.indexOf(name)], 0) }
+  return {
+    shape: constant(...names),
+    parse: (fields, at) => enumValue(fields, at, names),
+    pack: (name) => {
+      const index = names.indexOf(name)
+      return index >= 0 ? index : reject(0, 'a known enum value')
+    },
+  }
 }
 
-export function nullable<T>({ parse, pack }: Field<T>): Field<T | null> {
+export function constant(...values: readonly unknown[]): Shape {
+  return { kind: 'constant', values }
+}
+
+export function union(...members: readonly Shape[]): Shape {
+  return { kind: 'union', members }
+}
+
+/** Spares the sender the check of a field in a frequent message. The simulator checks it instead. */
+export function computed<T>(field: Field<T>): Field<T> {
+  return { ...field, isComputed: true }
+}
+
+export function allComputed<L extends Layout>(layout: L): L {
+  return Object.fromEntries(Object.entries(layout).map(([name, field]) => [name, computed(field)])) as L
+}
+
+export function nullable<T>({ shape, parse, pack, isComputed = false }: Field<T>): Field<T | null> {
   return {
+    shape: union(shape, constant(null)),
     parse: (fields, at) => (fields[at] === null ? null : parse(fields, at)),
+    isComputed,
     ...(pack && { pack: (value) => (value === null ? null : pack(value)) }),
   }
 }
 
 export function optional<T>(field: Field<T>): Field<T | undefined> {
-  return { ...(field as Field<T | undefined>), optional: { isPresent: (fields, at) => fields.length === at + 1 } }
+  return { ...(field as Field<T | undefined>), optional: { placeholder: null } }
 }
 
-export function listOf<T>({ parse, pack }: Field<T>): Field<readonly T[]> {
+/** Like `optional`, for a number that is sent even if it is 0. */
+export function optionalNumber(field: Field<number>): Field<number | undefined> {
+  return { ...optional(field), optional: { placeholder: null, sendsZero: true } }
+}
+
+export function listOf<T>({ shape, parse, pack, isComputed }: Field<T>): Field<readonly T[]> {
   return {
+    shape: { kind: 'list', item: shape },
     parse: (fields, at) => listAt(fields, at, parse),
-    ...(pack && { pack: (list) => list.map((value) => pack(value)) }),
+    pack: pack ? (list) => list.map(pack) : isComputed ? (list) => list : (list) => checked(list, parse),
   }
 }
 
@@ -124,55 +152,10 @@ export function tupleFor<T extends object>(layout: { readonly [Name in keyof Req
 }
 
 function nestedArray<T>(layout: object): Field<T> {
-  const slots = slotsOf(layout)
+  const { parse, pack } = formatOf<T>(layout)
   return {
-    parse: (fields, at) => parseFields(slots, arrayOf(fields, at), 0, {}) as T,
-    pack: (value) => packFields(slots, value as object, []),
+    shape: { kind: 'object', layout: layout as Layout },
+    parse: (fields, at) => parse(arrayOf(fields, at), 0),
+    pack: (value) => pack(value, []),
   }
 }
-
-/** `description` is the layout of a message of this type, or already its format. */
-export function formatOf<T>(type: string, description: object): Format<T> {
-  if ('parse' in description) return description as Format<T>
-  const slots = slotsOf(description)
-  return {
-    pack: (message, to) => packFields(slots, message as object, to),
-    parse: (fields, at) => parseFields(slots, fields, at, { type }) as T,
-  }
-}
-
-function slotsOf(layout: object): Slots {
-  const fields = Object.entries(layout as Readonly<Record<string, Field<unknown>>>)
-  return fields.map(([name, { parse, pack, optional }]) => ({ name, parse, pack, optional }))
-}
-
-function packFields(slots: Slots, source: object, target: unknown[]): readonly unknown[] {
-  let omitted = 0
-  for (const { name, parse, pack, optional } of slots) {
-    const value = (source as Record<string, unknown>)[name]
-    if (!value && optional) omitted++
-    else {
-      for (; omitted > 0; omitted--) target.push(null)
-      if (pack) target.push(pack(value))
-      else parse(target, target.push(value) - 1)
-    }
-  }
-  return target
-}
-
-/** Reads the fields from `first` to the end of the array into `target`. */
-function parseFields(slots: Slots, fields: Fields, first: number, target: Record<string, unknown>): object {
-  let end = first + slots.length
-  while (end > first && slots[end - first - 1]?.optional?.isPresent(fields, end - 1) === false) end--
-  exactly(fields, end)
-  let at = first
-  for (const { name, parse, optional } of slots) {
-    const isOmitted = at >= end || (optional !== undefined && at < end - 1 && fields[at] === null)
-    const value = isOmitted ? optional?.otherwise : parse(fields, at)
-    at++
-    if (value !== undefined) target[name] = value
-  }
-  return target
-}
-
-export type Formats<Request, Reply> = { readonly request: Format<Request>; readonly reply: Format<Reply> }

@@ -3,7 +3,21 @@
 // Invariant: the meaning of a message never changes; a new meaning needs a new type.
 
 import type { BatchType } from './batch-messages.ts'
+import { DETAIL_BYTES_MAX } from './fields.ts'
 import type { RunPosition } from './history-messages.ts'
+import {
+  allComputed,
+  AMOUNT,
+  BINARY,
+  INTEGER,
+  LABEL,
+  type Message,
+  nullable,
+  oneOf,
+  OPTIONAL_BINARY,
+  optionalNumber,
+  textOf,
+} from './layout.ts'
 import type { AnyMessage } from './message-table.ts'
 
 /** Every release speaks this version. A peer that announces a higher one must fall back to it. */
@@ -19,8 +33,8 @@ export type Request = AnyMessage<'request'>
 export type Reply = AnyMessage<'reply'>
 
 /** Requests and replies by their type. A request is answered by the reply of its own type, or by a `Refusal`. */
-export type RequestOf = { readonly [Message in Request as Message['type']]: Message }
-export type ReplyOf = { readonly [Message in Reply as Message['type']]: Message }
+export type RequestOf = { readonly [One in Request as One['type']]: One }
+export type ReplyOf = { readonly [One in Reply as One['type']]: One }
 
 export type Refusal = ReplyOf['refused']
 export type RefusalReason = Refusal['reason']
@@ -57,10 +71,8 @@ export interface HelloFrame {
 }
 
 /** The second frame in both directions: an HMAC-SHA256 over both hellos, or empty if no secret is set. */
-export interface ProofFrame {
-  readonly type: 'proof'
-  readonly proof: Uint8Array
-}
+export const PROOF_FRAME = { proof: BINARY }
+export type ProofFrame = Message<'proof', typeof PROOF_FRAME>
 
 export interface RequestFrame {
   readonly type: 'request'
@@ -82,44 +94,45 @@ export interface ReplyFrame {
 }
 
 /** A liveness probe or, with `echo`, the reply to one. The pair also measures the round trip and the clock offset. */
-export interface HeartbeatFrame {
-  readonly type: 'heartbeat'
+export const HEARTBEAT_FRAME = allComputed({
   /** The sender's monotonic milliseconds at sending. */
-  readonly sentAt: number
+  sentAt: AMOUNT,
   /** The `sentAt` of the heartbeat that this answers, or null. */
-  readonly echo: number | null
+  echo: nullable(AMOUNT),
   /** The sender's wall clock. */
-  readonly wall: number
-  readonly time: number
-  readonly membersDigest: string
-  readonly settingsDigest: string
+  wall: AMOUNT,
+  time: AMOUNT,
+  membersDigest: LABEL,
+  settingsDigest: LABEL,
   /** The last durable LSN of the sender's WAL. */
-  readonly synced: number
+  synced: AMOUNT,
   /** Rumors and a member table delta (cluster/gossip/gossip-bytes.ts). Absent if there is nothing new. */
-  readonly gossip?: Uint8Array
+  gossip: OPTIONAL_BINARY,
   /**
    * Bits that say which end of the link is slow, and whether the sender is unwritable, is catching up or has callers
    * (link/slow-members.ts). Absent if none is set.
    */
-  readonly slowness?: number
-}
+  slowness: optionalNumber(INTEGER),
+})
+export type HeartbeatFrame = Message<'heartbeat', typeof HEARTBEAT_FRAME>
 
 /** The reason why the connection is about to close; sent once, best effort. */
-export interface GoodbyeFrame {
-  readonly type: 'goodbye'
-  readonly reason:
-    | 'closing'
-    | 'protocol'
-    | 'wrong-cluster'
-    | 'bad-secret'
-    | 'unknown-member'
-    | 'name-taken' // another process or storage is still alive under this name
-    | 'replaced' // the member has been replaced by another storage
-    | 'outdated' // the storage is an older copy: it has reported a later LSN before
-    | 'wrong-peer' // another member answers at this address
-    | 'duplicate' // another link between the same two nodes won the tie-break
-  readonly detail: string
-}
+export const GOODBYE_FRAME = allComputed({
+  reason: oneOf([
+    'closing',
+    'protocol',
+    'wrong-cluster',
+    'bad-secret',
+    'unknown-member',
+    'name-taken', // another process or storage is still alive under this name
+    'replaced', // the member has been replaced by another storage
+    'wrong-peer', // another member answers at this address
+    'duplicate', // another link between the same two nodes won the tie-break
+    'outdated', // the storage is an older copy: it has reported a later LSN before
+  ]),
+  detail: textOf(DETAIL_BYTES_MAX),
+})
+export type GoodbyeFrame = Message<'goodbye', typeof GOODBYE_FRAME>
 
 export type Frame = HelloFrame | ProofFrame | RequestFrame | ReplyFrame | HeartbeatFrame | GoodbyeFrame
 

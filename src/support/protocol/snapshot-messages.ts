@@ -51,6 +51,7 @@ export type EndCause = (typeof END_CAUSES)[number]
 const NONCE_TEXT = new RegExp(`^[0-9a-f]{${2 * NONCE_BYTES}}$`)
 /** The receiver packs this nonce into an id, so a label is not strict enough. */
 const NONCE: Field<string> = {
+  shape: { kind: 'hex', bits: 8 * NONCE_BYTES },
   parse: (fields, at) => {
     const nonce = label(fields, at)
     return NONCE_TEXT.test(nonce) ? nonce : reject(at, 'a nonce')

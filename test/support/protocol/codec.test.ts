@@ -13,7 +13,7 @@ const packr = new Packr({ useRecords: false })
 /** Decoded binary fields may be of another class than the originals, so compare their bytes. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return { bytes: Buffer.from(value).toString('hex') }
-  if (Array.isArray(value)) return value.map(plain)
+  if (Array.isArray(value) || value instanceof Map) return [...value].map(plain)
   if (typeof value !== 'object' || value === null) return value
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]))
 }

@@ -9,7 +9,7 @@ import { QuorateError } from '../../../src/errors.ts'
 import { decodeFrame, encodeFrame, packFrame } from '../../../src/support/protocol/codec.ts'
 import type { ScanRequest } from '../../../src/support/protocol/listing-messages.ts'
 import type { Frame } from '../../../src/support/protocol/messages.ts'
-import { frame } from '../../../scripts/fuzz/arbitrary-frames.ts'
+import { frame, FREQUENT } from '../../../scripts/fuzz/arbitrary-frames.ts'
 
 /**
  * Strings at and just beyond every byte limit, made of characters of one to four bytes, and strings with lone
@@ -46,14 +46,12 @@ const oddNumber = fc.constantFrom(
 
 type Path = readonly (string | number)[]
 
-/** The messages that every client operation causes, whose encoders trust the fields in `COMPUTED`. */
-const FREQUENT = /^(?:read|write|prepare|accept|command)$|-batch$/
-/** The fields that a node computes itself. The simulator checks them. */
+/** The fields of the frequent messages that a node computes itself. The simulator checks them. */
 const COMPUTED = new Set([
   ...['partition', 'partitions', 'membersDigest', 'intent', 'hintFor', 'outcome', 'siblings'],
   ...['digest', 'expectDigest', 'expectDigests', 'results', 'purpose', 'ballot', 'known', 'highest'],
   ...['after', 'actor', 'counter', 'op', 'condition', 'id', 'fingerprint', 'verdict', 'status', 'revision', 'version'],
-  ...['writtenAtMs', 'node', 'answer', 'granted', 'durable', 'turn', 'turns'],
+  ...['writtenAtMs', 'node', 'answer', 'granted', 'durable', 'turn', 'turns', 'sweepStamp'],
 ])
 
 /** The paths of all strings and numbers in a value. */
@@ -71,6 +69,8 @@ function checkedLeaves(one: Frame): Path[] {
   return leaves(one).filter((path) => {
     const name = String(path.findLast((step) => typeof step === 'string'))
     if (name === 'bootstrapping') return false
+    // A node builds a command's `locking` itself.
+    if (path.includes('locking')) return false
     return path.length === 1 ? one.type === 'request' && name !== 'id' : !(isFrequent && COMPUTED.has(name))
   })
 }
@@ -96,12 +96,18 @@ const oddFrame = fc
     }, good)
   })
 
+/** Optional numbers for which 0 means the same as none, so that it is not sent. */
+const NONE_IF_ZERO = new Set(['ballot', 'heldMs'])
+
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return { bytes: Buffer.from(value).toString('hex') }
   if (Object.is(value, -0)) return 0
   if (Array.isArray(value)) return value.map(plain)
   if (typeof value !== 'object' || value === null) return value
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]))
+  // The key of a `locking` is not sent, so it arrives as the command's changed key.
+  const sent = 'lock' in value ? { ...value, key: null } : value
+  const entries = Object.entries(sent).filter(([name, field]) => Boolean(field) || !NONE_IF_ZERO.has(name))
+  return Object.fromEntries(entries.map(([name, field]) => [name, plain(field)]))
 }
 
 function encoded(odd: Frame): Buffer | null {

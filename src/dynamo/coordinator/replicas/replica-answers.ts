@@ -77,7 +77,7 @@ export interface ReplicaRead {
   readonly expect: Expectation | null
   readonly mustInclude?: DotSet | null
   /** See `ReadRequest.ownCopyOnly`. It needs `mustInclude`. */
-  readonly ownCopyOnly?: boolean
+  readonly ownCopyOnly?: boolean | undefined
   /** See `ReadRequest.turn`. */
   readonly turn?: TurnRequest
   /** The client's `traceparent`. */
