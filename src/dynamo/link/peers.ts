@@ -1,7 +1,7 @@
 // The interface through which higher modules reach other nodes: send a request to a member by name, with a time budget,
 // and check whether it is reachable. Connections, frames and addresses stay inside `link`.
 
-import type { QuorateError } from '../../errors.ts'
+import { type QuorateError, reportIfBug } from '../../errors.ts'
 import type { Reply, ReplyOf, Request } from '../../support/protocol/messages.ts'
 import type { Sender } from '../../support/protocol/peer-requests.ts'
 
@@ -73,3 +73,22 @@ export type RequestHandler = (
   request: Request,
   context: { readonly budgetMs: number; readonly time: number; readonly trace: string | null },
 ) => Promise<Reply> | Reply
+
+/**
+ * Asks a member, for a caller that treats every failure alike. Resolves with null if the member refuses, cannot be
+ * reached or does not reply in time, and never rejects.
+ */
+export function askPeer<R extends Request>(
+  peers: Pick<Peers, 'request'>,
+  member: string,
+  request: R,
+  budgetMs: number,
+): Promise<Answer<ReplyOf[R['type']]> | null> {
+  return peers.request(member, request, { budgetMs }).then(
+    (answer) => (answer.reply.type === request.type ? (answer as Answer<ReplyOf[R['type']]>) : null),
+    (error: unknown) => {
+      reportIfBug(error)
+      return null
+    },
+  )
+}

@@ -3,8 +3,7 @@
 // Invariants: a hint is removed only after the target's current storage has acknowledged the exact revision that is
 // stored. A hint that cannot be delivered delays the others by at most one call of `deliver`.
 
-import { reportIfBug } from '../../errors.ts'
-import type { Peers } from '../link/peers.ts'
+import { askPeer, type Peers } from '../link/peers.ts'
 import type { Hint } from '../storage/hint-store.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
 
@@ -60,8 +59,8 @@ export class HintDelivery {
 
     let grantedBytes = Math.min(pendingBytes, LOCAL_GRANT_BYTES)
     if (target !== self) {
-      const answer = await peers.request(target, { type: 'handoff', pendingBytes }, { budgetMs }).catch(reportIfBug)
-      grantedBytes = answer?.reply.type === 'handoff' ? answer.reply.bytesGranted : 0
+      const answer = await askPeer(peers, target, { type: 'handoff', pendingBytes }, budgetMs)
+      grantedBytes = answer?.reply.bytesGranted ?? 0
     }
     // `hints.next` always returns at least one hint, so a grant of zero must be handled here.
     if (grantedBytes === 0) return false

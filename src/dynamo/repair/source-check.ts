@@ -15,8 +15,7 @@ import { type LossCause, reportsLoss } from '../../core/loss-causes.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { type PartitionId, partitionId } from '../../core/ring/partition.ts'
-import { reportIfBug } from '../../errors.ts'
-import type { Peers } from '../link/peers.ts'
+import { askPeer, type Peers } from '../link/peers.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 
 export interface SourceCheckDeps {
@@ -90,10 +89,10 @@ export class SourceCheck {
     const { peers, buckets, lossGossip, budgetMs } = this.#deps
     this.#wasRebuilding.delete(peer)
     const [answer, unanswered] = await Promise.all([
-      peers.request(peer, { type: 'probe', member: peer }, { budgetMs }).catch(reportIfBug),
+      askPeer(peers, peer, { type: 'probe', member: peer }, budgetMs),
       buckets.exchangeTables([peer]),
     ])
-    if (answer?.reply.type !== 'probe' || unanswered.length > 0) return
+    if (answer === null || unanswered.length > 0) return
     const isRebuilding = answer.reply.bootstrapping
     this.#wasRebuilding.set(peer, isRebuilding)
     if (!isRebuilding && lossGossip.damaged.get(peer) === answer.storage) lossGossip.damaged.delete(peer)

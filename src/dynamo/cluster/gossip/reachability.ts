@@ -4,8 +4,7 @@
 // Invariant: a node that reaches no other member suspects none, because it is more likely cut off itself.
 
 import type { FailureDetector, Liveness } from '../../../core/membership/failure-detector.ts'
-import { reportIfBug } from '../../../errors.ts'
-import type { Peers } from '../../link/peers.ts'
+import { askPeer, type Peers } from '../../link/peers.ts'
 import { ProbeOrder } from '../../link/probe-order.ts'
 import type { Clock } from '../../../support/ports/clock.ts'
 import type { Random } from '../../../support/ports/random.ts'
@@ -154,7 +153,7 @@ export class Reachability {
    * member did not answer the witness.
    */
   async #ask(witness: string, member: string, budgetMs: number): Promise<{ readonly storage: string | null } | null> {
-    const answer = await this.#deps.peers.request(witness, { type: 'probe', member }, { budgetMs }).catch(reportIfBug)
-    return answer?.reply.type === 'probe' ? answer.reply : null
+    const answer = await askPeer(this.#deps.peers, witness, { type: 'probe', member }, budgetMs)
+    return answer?.reply ?? null
   }
 }

@@ -4,8 +4,7 @@
 
 import { forcedReplacements } from '../../../core/removal/check.ts'
 import { membersTakenForDead, withoutLeftoverRemovals, withReturns } from '../../../core/removal/replacements.ts'
-import { reportIfBug } from '../../../errors.ts'
-import type { Peers } from '../../link/peers.ts'
+import { askPeer, type Peers } from '../../link/peers.ts'
 import type { Membership } from './membership.ts'
 
 export interface ReturnsDeps {
@@ -52,7 +51,7 @@ export class ReturningMembers {
     const { self, peers, budgetMs } = this.#deps
     if (member === self) return true
     if (!peers.reachable(member)) return false
-    const answer = await peers.request(member, { type: 'probe', member }, { budgetMs }).catch(reportIfBug)
-    return answer?.reply.type === 'probe'
+    const answer = await askPeer(peers, member, { type: 'probe', member }, budgetMs)
+    return answer !== null
   }
 }
