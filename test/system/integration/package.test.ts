@@ -402,6 +402,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
       'support/message-pack.ts',
       'support/narrowed-context.ts',
       'support/silence.ts',
+      'support/spelling',
     ])
   })
 
