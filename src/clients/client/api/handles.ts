@@ -3,8 +3,9 @@
 
 import type { Bucket, Lock, Transaction } from './bucket-api.ts'
 import type {
-  BucketChanges,
+  AtomicSettings,
   BucketOptions,
+  CacheSettings,
   CallOptions,
   ChangeOptions,
   DeleteOptions,
@@ -14,6 +15,7 @@ import type {
   ListedEntry,
   ListOptions,
   LockOptions,
+  ModeSettings,
   Page,
   PageOptions,
   SetEntry,
@@ -142,17 +144,6 @@ export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'wat
   /** Returns one page of entries, and the cursor of the next. */
   page(options?: AtomicOptions<PageOptions>): Promise<Page<T>>
 }
-
-/** The settings that only a cache can have. */
-type CacheSetting = 'maxBytes' | 'staleWhileRevalidateSeconds' | 'negativeTtlSeconds'
-
-/** The settings of a bucket that is not a cache, apart from its mode. */
-export type ModeSettings = Omit<BucketChanges, 'conflict' | 'eviction' | 'preset' | CacheSetting>
-
-/** The settings of a cache. They override those of the preset `cache`. */
-export type CacheSettings = Omit<BucketChanges, 'conflict' | 'eviction' | 'preset' | 'changesSeconds'>
-
-export type AtomicSettings = Omit<ModeSettings, 'r' | 'w' | 'sloppy' | 'durability' | 'localCacheMs'>
 
 /**
  * The options for opening a bucket. `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the handle's calls.

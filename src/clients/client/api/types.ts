@@ -520,6 +520,17 @@ export interface BucketChanges extends Partial<
   readonly changesSeconds?: Duration
 }
 
+/** The settings that only a cache can have. */
+type CacheSetting = 'maxBytes' | 'staleWhileRevalidateSeconds' | 'negativeTtlSeconds'
+
+/** The settings of a bucket that is not a cache, apart from its mode. */
+export type ModeSettings = Omit<BucketChanges, 'conflict' | 'eviction' | 'preset' | CacheSetting>
+
+/** The settings of a cache. They override those of the preset `cache`. */
+export type CacheSettings = Omit<BucketChanges, 'conflict' | 'eviction' | 'preset' | 'changesSeconds'>
+
+export type AtomicSettings = Omit<ModeSettings, 'r' | 'w' | 'sloppy' | 'durability' | 'localCacheMs'>
+
 export interface CreateBucketOptions extends WaitOptions {
   /**
    * Leaves the settings of an existing bucket as they are. Those that are fixed must still match. The mode must then be
