@@ -2,9 +2,15 @@
 // This file only stands in for that client's connections, timers and choice of an address.
 
 import { type Failure as Refusal, failureOf, NO_RESPONSE, type Operation } from '../../clients/client/operations.ts'
-import { type Action, Attempts, type Caller, timeOfLateArrival } from '../../clients/client/routing/attempts.ts'
+import {
+  type Action,
+  Attempts,
+  type Caller,
+  type Rules,
+  timeOfLateArrival,
+} from '../../clients/client/routing/attempts.ts'
 import { Fences, fenceText } from '../../clients/client/routing/fences.ts'
-import { type BucketFacts, type GuardDeps, WriteGuard } from '../../clients/client/routing/write-guard.ts'
+import { type BucketFacts, type GuardDeps, learn, WriteGuard } from '../../clients/client/routing/write-guard.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { Deleted, Failure, Found, KeyOptions, NotFound, Stored } from '../../dynamo/coordinator/operations.ts'
@@ -98,15 +104,24 @@ export class RetryingClient {
     const operation: Operation = { op: write.value === null ? 'delete' : 'put', bucket, key }
     const guard = new WriteGuard(this.#deps, operation)
     const addresses = {
-      count: () => write.route.length,
-      choose: (except: readonly Host[]): Host | null => {
+      endpoints: write.route,
+      choose: (_route: unknown, except: readonly Host[]): Host | null => {
         const left = write.route.filter((host) => !except.includes(host))
         return left.find((host) => !this.#silent.has(host)) ?? left[0] ?? null
       },
       aliasesOf: () => [],
       areDown: () => false,
     }
-    const rules = { isWrite: true, guard }
+    const rules: Rules = {
+      route: null,
+      isWrite: true,
+      guard,
+      stepAfter: (failure, now) => {
+        const verdict = guard.onFailure(failure, now)
+        if (verdict) learn(this.#deps, operation, verdict, now)
+        return verdict?.step
+      },
+    }
     const attempts = new Attempts<Host, Written>(newCall(time), rules, addresses, () => this.#random.next())
     this.attempts = 0
     this.#silent.clear()
@@ -114,8 +129,9 @@ export class RetryingClient {
     while (action.type !== 'succeed') {
       if (action.type === 'fail') return attempts.outcome
       if (action.type === 'send') {
-        guard.prepare(attempts.isInDoubt, action.timeoutMs, time.now)
-        action = await this.#attempt(attempts, action, write, operation)
+        const next = guard.nextAttempt(attempts.isInDoubt, action.timeoutMs, time.now)
+        invariant('op' in next, 'a plain write can be repeated')
+        action = await this.#attempt(attempts, action, write, next)
       } else if (action.type === 'pause') {
         await wait(time, action.ms)
         action = attempts.onReady(time.now)

@@ -22,12 +22,12 @@ function sentWrite({ now = 0, names = ['a', 'b'], rules = {} } = {}): Attempts<s
     timedOut: () => new Error('timed out'),
   }
   const addresses = {
-    count: () => names.length,
-    choose: (except: readonly string[]) => names.find((name) => !except.includes(name)) ?? null,
+    endpoints: names,
+    choose: (_route: unknown, except: readonly string[]) => names.find((name) => !except.includes(name)) ?? null,
     aliasesOf: () => [],
     areDown: () => false,
   }
-  const attempts = new Attempts<string, string>(call, { isWrite: true, ...rules }, addresses, () => 1)
+  const attempts = new Attempts<string, string>(call, { route: null, isWrite: true, ...rules }, addresses, () => 1)
   expect(attempts.onReady(now)).toMatchObject({ type: 'send', address: 'a' })
   expect(attempts.outcome).toBe('not-applied')
   attempts.onSent(now)
@@ -87,7 +87,7 @@ test.for<[string, Failure, string | null, object]>([
 })
 
 test('a refusal that is final for all attempts ends the doubt, and the wait', () => {
-  const attempts = sentWrite({ rules: { onFailure: () => 'fail-for-good' } })
+  const attempts = sentWrite({ rules: { stepAfter: () => 'fail-for-good' } })
   attempts.onSilent('a', 200)
   expect(attempts.onFailure('b', problem(412, 'precondition-failed'), 210)).toMatchObject({ type: 'fail' })
   expect(attempts.outcome).toBe('not-applied')

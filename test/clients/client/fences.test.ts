@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest'
 import { failureOf } from '../../../src/clients/client/operations.ts'
 import { FencedWrite, Fences, fenceText } from '../../../src/clients/client/routing/fences.ts'
+import { learn } from '../../../src/clients/client/routing/write-guard.ts'
 import { FENCE_TEXT, parseFence } from '../../../src/core/fence.ts'
 
 const ID = '0123456789abcdef'
@@ -21,7 +22,7 @@ function fencesAtZero(): Fences {
 }
 
 function sentAtZero(fences: Fences): FencedWrite {
-  const write = new FencedWrite(fences)
+  const write = new FencedWrite()
   write.begin(fences.place(0, ...TIMES))
   return write
 }
@@ -57,7 +58,9 @@ test('fences follow the most advanced node, until it has not been confirmed for 
 test('the attempt after a late one gets twice the time that the late one took', () => {
   const fences = fencesAtZero()
   const write = sentAtZero(fences)
-  write.noteFailure(refusedAt(NODE_MS + 300), 300)
+  const lateAttempt = write.onFailure(refusedAt(NODE_MS + 300), 300)
+  expect(lateAttempt).toEqual({ nodeMs: NODE_MS + 300, sentAt: 0 })
+  learn({ fences } as never, { op: 'put', bucket: 'b', key: 'k' }, { step: 'again', lateAttempt }, 300)
   expect(write.waitMs(300)).toBe(0)
   expect(write.begin(fences.place(300, ...TIMES))).toMatchObject({ afterMs: 0, untilMs: NODE_MS + 900 })
 })
@@ -65,7 +68,7 @@ test('the attempt after a late one gets twice the time that the late one took', 
 test('after three refusals, a fence has no end', () => {
   const fences = fencesAtZero()
   const write = sentAtZero(fences)
-  for (const _refusal of [1, 2, 3]) write.noteFailure(failureOf(409, { code: 'hedge-refused', generation: 2 }), 0)
+  for (const _refusal of [1, 2, 3]) write.onFailure(failureOf(409, { code: 'hedge-refused', generation: 2 }), 0)
   expect(write.isBounded).toBe(false)
   expect(write.begin(fences.place(320, ...TIMES))).toMatchObject({ afterMs: 1, untilMs: NEVER_MS })
 })
@@ -77,7 +80,7 @@ test.for([
   const fences = fencesAtZero()
   const write = sentAtZero(fences)
   const now = refusal.nowMs - NODE_MS
-  write.noteFailure(refusedAt(refusal.nowMs, refusal), now)
+  expect(write.onFailure(refusedAt(refusal.nowMs, refusal), now)).toBeNull()
   expect(write.waitMs(now)).toBe(0)
   expect(write.begin(fences.place(now, ...TIMES))).toMatchObject({ afterMs, untilMs: NEVER_MS })
   expect(leadOf(fences, now)).toBe(150)
@@ -91,7 +94,7 @@ test('each retry follows the fence before it, and waits longer at a node whose c
   write.noteDoubt()
   expect([write.waitMs(100), write.waitMs(151)]).toEqual([51, 0])
   expect(retryAt(151)).toEqual({ afterMs: NODE_MS + 150, untilMs: NODE_MS + 301, id: ID })
-  write.noteFailure(refusedAt(NODE_MS - 200), 160)
+  write.onFailure(refusedAt(NODE_MS - 200), 160)
   expect(write.waitMs(160)).toBe(351)
   expect(retryAt(511)).toEqual({ afterMs: NODE_MS + 150, untilMs: NODE_MS + 661, id: ID })
   write.noteDoubt()
@@ -102,7 +105,7 @@ test('a fence from a clock that was an hour ahead delays a retry only until a se
   const fences = fencesAtZero()
   const write = sentAtZero(fences)
   write.noteDoubt()
-  write.noteFailure(refusedAt(NODE_MS - 3_600_000), 200)
+  write.onFailure(refusedAt(NODE_MS - 3_600_000), 200)
   expect(write.waitMs(200)).toBe(3800)
   expect(write.begin(fences.place(4000, ...TIMES))).toMatchObject({ afterMs: 1, id: ID })
 })

@@ -45,7 +45,7 @@ export function poll<T extends { readonly ok: true }>(
         // A node that has no room for another watcher still serves other calls, so its breaker stays closed.
         return 'fault' in result && result.fault === 'busy' ? { ...result, fault: 'cluster' } : result
       },
-      onFailure: () => (failsFast ? 'fail' : undefined),
+      stepAfter: () => (failsFast ? 'fail' : undefined),
     }).finally(stopListening)
   })
 }

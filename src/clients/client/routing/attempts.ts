@@ -12,8 +12,7 @@
 
 import type { Outcome } from '../errors/errors.ts'
 import type { FencedWrite } from './fences.ts'
-import { type Failure, isFaultOfAddress, NOT_SENT } from '../operations.ts'
-import { showsOutage } from './outage.ts'
+import { type Failure, isFaultOfAddress, isRecord, NOT_SENT } from '../operations.ts'
 import type { WriteGuard } from './write-guard.ts'
 
 /**
@@ -28,6 +27,8 @@ const BACKOFF_MS_MIN = 20
 const BACKOFF_MS_MAX = 1000
 /** A call gives up this long before its deadline, so that its error arrives within its timeout. */
 export const MARGIN_MS = 10
+/** The answers with which a 503 describes a replica that is away. */
+const ABSENT: readonly unknown[] = ['unreachable', 'failed', 'filling', 'refused:not-serving']
 
 /**
  * - `idle`: no attempt is open. The request waits for a backoff, a fence or an address.
@@ -47,16 +48,46 @@ export type Action<Address, T> =
   | { readonly type: 'fail'; readonly error: unknown }
 
 /**
- * Replaces the usual step after a failure. `again` repeats a changed request at once, and `later` after a backoff.
- * `fail-for-good` says that no attempt has been applied or ever will be.
+ * What follows a failed attempt. `#stepAfter` chooses the step, and `onFailure` takes it.
+ *
+ * | Step            | After                                    | What happens                                        |
+ * |-----------------|------------------------------------------|-----------------------------------------------------|
+ * | `go-on`         | a fault of the address                   | The round goes on. The breaker excludes the address |
+ * | `next-address`  | a fault of the cluster                   | The round goes on without this address              |
+ * | `again`         | a refusal that has changed the request   | A new round begins at once                          |
+ * | `later`         | a late arrival, or a passing refusal     | The round goes on after a backoff                   |
+ * | `time-out`      | a timeout that took all the time left    | The call times out                                  |
+ * | `fail`          | a fault of the request                   | The call fails with this failure                    |
+ * | `fail-for-good` | a refusal that holds for every attempt   | The same, and the write is no longer in doubt       |
  */
-export type Override = 'again' | 'later' | 'fail' | 'fail-for-good'
+export type Step = 'go-on' | 'next-address' | 'again' | 'later' | 'time-out' | 'fail' | 'fail-for-good'
+
+const STEP_BY_FAULT: Readonly<Record<Failure['fault'], Step>> = {
+  node: 'go-on',
+  busy: 'go-on',
+  cluster: 'next-address',
+  request: 'fail',
+}
+
+/** What decides where an operation goes. */
+export interface Route {
+  readonly bucket: string
+  readonly key: string
+  /** The bucket's replication factor, if it is known. */
+  readonly n: number | undefined
+  /** Whether any primary replica serves the operation equally well, so that it may join other calls (`affinity.ts`). */
+  readonly joins?: boolean
+  /** Whether the operation stays with a primary replica that is silent, until that is found slow or dead. */
+  readonly stays?: boolean
+}
 
 export interface Rules {
+  readonly route: Route | null
   readonly isWrite: boolean
   /** Set for a write of one key. No other write is abandoned. */
-  readonly guard?: WriteGuard | null
-  readonly onFailure?: ((failure: Failure) => Override | undefined) | undefined
+  readonly guard?: Pick<WriteGuard, 'fenced' | 'mayBeAbandoned' | 'isRemembered'> | null
+  /** The step after a failure that this kind of request understands. After any other, the fault decides. */
+  readonly stepAfter?: ((failure: Failure, now: number) => Step | undefined) | undefined
 }
 
 /** The call that makes the request, as in `call.ts`. */
@@ -72,8 +103,8 @@ export interface Caller {
 }
 
 export interface Addresses<Address> {
-  count(): number
-  choose(except: readonly Address[], now: number): Address | null
+  readonly endpoints: readonly Address[]
+  choose(route: Route | null, except: readonly Address[], now: number): Address | null
   /** The other addresses of the same node. */
   aliasesOf(address: Address): readonly Address[]
   /** Whether all other addresses are known to be down. */
@@ -101,7 +132,7 @@ export class Attempts<Address, T> {
   /** `overtaken`: an attempt after the one that was last abandoned may have been applied too. */
   #abandoned: 'none' | 'latest' | 'overtaken' = 'none'
   /** The addresses whose last failure has shown an outage. */
-  #failed: Address[] = []
+  #inOutage: Address[] = []
   #error: unknown
 
   constructor(call: Caller, rules: Rules, addresses: Addresses<Address>, random: () => number) {
@@ -135,21 +166,22 @@ export class Attempts<Address, T> {
   /** Whether this failure of the open attempt should keep all calls away from its address. */
   opensBreaker(failure: Failure): boolean {
     if (failure.code !== 'timeout' || !this.#isLast) return isFaultOfAddress(failure)
-    return this.#attemptMs >= SILENCE_MS_MIN && this.#addresses.count() > 1
+    return this.#attemptMs >= SILENCE_MS_MIN && this.#addresses.endpoints.length > 1
   }
 
   /** The request begins, or a wait has ended. */
   onReady(now: number): Action<Address, T> {
     this.#state = 'idle'
     if (this.#call.stopped !== null) return this.onError(this.#call.stopped)
-    if (this.#call.failsFast && this.#addresses.areDown(this.#failed, now)) return this.onError(this.#call.exhausted())
+    if (this.#call.failsFast && this.#addresses.areDown(this.#inOutage, now))
+      return this.onError(this.#call.exhausted())
     const waitMs = this.fenced?.waitMs(now) ?? 0
     if (waitMs > 0) return { type: 'pause', ms: Math.ceil(waitMs) }
-    const address = this.#addresses.choose(this.tried, now)
+    const address = this.#addresses.choose(this.#rules.route, this.tried, now)
     if (address === null) return this.#endRound(now)
     const leftMs = this.#call.deadline - now
     const shareMs = Math.min(this.#attemptMsMax, Math.max(ATTEMPT_MS_MIN, this.#call.timeoutMs / 3))
-    this.#isLast = this.#addresses.count() === 1 || leftMs <= shareMs
+    this.#isLast = this.#addresses.endpoints.length === 1 || leftMs <= shareMs
     this.#attemptMs = Math.max(1, Math.ceil(this.#isLast ? leftMs : shareMs))
     this.#state = 'queued'
     return { type: 'send', address, timeoutMs: this.#attemptMs }
@@ -178,30 +210,47 @@ export class Attempts<Address, T> {
   onFailure(address: Address, failure: Failure, now: number): Action<Address, T> {
     this.#state = 'idle'
     if (failure === NOT_SENT) return this.onReady(now)
-    if (failure.outcome === 'unknown') {
+    this.#noteFailure(address, failure)
+    switch (this.#stepAfter(failure, now)) {
+      case 'go-on':
+        return this.onReady(now)
+      case 'next-address':
+        this.tried.push(address)
+        this.#retryAfterMs = Math.max(this.#retryAfterMs, failure.retryAfterMs ?? 0)
+        if (showsOutage(failure)) this.#inOutage.push(address)
+        return this.onReady(now)
+      case 'again':
+        this.tried = []
+        return this.onReady(now)
+      case 'later':
+        return this.#backOff(0, now)
+      case 'time-out':
+        return this.onError(this.#call.timedOut())
+      case 'fail':
+        return this.onError(this.#call.refused(failure))
+      case 'fail-for-good':
+        this.isInDoubt = false
+        return this.onError(this.#call.refused(failure))
+    }
+  }
+
+  #stepAfter(failure: Failure, now: number): Step {
+    if (failure.code === 'timeout' && this.#isLast) return 'time-out'
+    if (timeOfLateArrival(failure) !== null) return 'later'
+    return this.#rules.stepAfter?.(failure, now) ?? STEP_BY_FAULT[failure.fault]
+  }
+
+  /** Records what holds whichever step follows. */
+  #noteFailure(address: Address, { code, outcome }: Failure): void {
+    if (outcome === 'unknown') {
       this.isInDoubt = this.#rules.isWrite
       if (this.#abandoned === 'latest') this.#abandoned = 'overtaken'
     }
-    if (failure.code === 'timeout') {
-      if (this.#isLast) return this.onError(this.#call.timedOut())
+    if (code === 'timeout') {
       this.#attemptMsMax *= 2
       this.tried.push(...this.#addresses.aliasesOf(address))
     }
-    this.#failed = this.#failed.filter((other) => other !== address)
-    if (timeOfLateArrival(failure) !== null) return this.#backOff(0, now)
-
-    const override = this.#rules.guard?.onFailure(failure, now) ?? this.#rules.onFailure?.(failure)
-    if (override === 'fail-for-good') this.isInDoubt = false
-    if (override === 'later') return this.#backOff(0, now)
-    if (override === undefined && showsOutage(failure)) this.#failed.push(address)
-    if (override === 'again') this.tried = []
-    else if (override !== undefined || failure.fault === 'request') return this.onError(this.#call.refused(failure))
-    else if (failure.fault === 'cluster') {
-      // After any other fault, the breaker excludes the address.
-      this.tried.push(address)
-      this.#retryAfterMs = Math.max(this.#retryAfterMs, failure.retryAfterMs ?? 0)
-    }
-    return this.onReady(now)
+    this.#inOutage = this.#inOutage.filter((other) => other !== address)
   }
 
   /** No further attempt can be made. */
@@ -247,4 +296,15 @@ export function backoffMs(waits: number, leftMs: number, retryAfterMs: number, j
 export function timeOfLateArrival({ code, problem }: Failure): number | null {
   const nowMs = problem?.['nowMs']
   return code === 'deadline-passed' && typeof nowMs === 'number' ? nowMs : null
+}
+
+/**
+ * Whether a fault of the cluster will last until something is repaired, which is what `failFast` asks. That does not hold
+ * for a quorum that was missed although enough replicas are up, as under contention. A fault of the address proves no
+ * outage, because the address may be a load balancer's: `Endpoint.isDown` judges those.
+ */
+function showsOutage({ code, problem: { replicas, required } = {} }: Failure): boolean {
+  if (code !== 'quorum-not-met' || !Array.isArray(replicas)) return true
+  const absent = replicas.filter((replica) => isRecord(replica) && ABSENT.includes(replica['answer'])).length
+  return absent > 0 && replicas.length - absent < Number(required)
 }

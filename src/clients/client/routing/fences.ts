@@ -39,6 +39,12 @@ export interface PlacedFence extends Fence {
   readonly lapsesAt: number
 }
 
+/** An attempt that reached its node after the end of its fence, when the node's clock showed `nodeMs`. */
+export interface LateAttempt {
+  readonly nodeMs: number
+  readonly sentAt: number
+}
+
 export function fenceText({ afterMs, untilMs, id }: Fence): string {
   return `${afterMs}.${untilMs}.${id}`
 }
@@ -96,7 +102,6 @@ export class Fences {
 
 /** The attempts of one write. Each counts as a first attempt until one may have been applied. */
 export class FencedWrite {
-  readonly #fences: Fences
   /** The fence of the latest attempt. */
   #sent: PlacedFence | null = null
   /** The fence that a retry must follow: the one that ends last among the attempts in doubt, with the write's id. */
@@ -104,10 +109,6 @@ export class FencedWrite {
   #refusals = 0
   /** Whether the key has a timestamp in the future. Only a fence without an end lets the write follow that. */
   #isKeyAhead = false
-
-  constructor(fences: Fences) {
-    this.#fences = fences
-  }
 
   /** Whether the fence of the next attempt has an end. Only such an attempt may be left behind at a silent node. */
   get isBounded(): boolean {
@@ -130,27 +131,29 @@ export class FencedWrite {
     this.#doubted = { ...fence, id: this.#doubted?.id ?? fence.id }
   }
 
-  /** Records a failure of the latest attempt. `nowMs` is the node's time. */
-  noteFailure({ code, outcome, problem: { nowMs, keyAhead } = {} }: Failure, now: number): void {
+  /** Records a failure of the latest attempt. Returns the attempt if it was late, so that later fences can allow more. */
+  onFailure({ code, outcome, problem: { nowMs: nodeMs, keyAhead } = {} }: Failure, now: number): LateAttempt | null {
     const sent = this.#sent
     const doubted = this.#doubted
     if (code === 'hedge-refused') this.#refusals++
-    if (sent === null || code !== 'outside-fence' || typeof nowMs !== 'number') {
+    if (sent === null || code !== 'outside-fence' || typeof nodeMs !== 'number') {
       if (outcome === 'unknown') this.noteDoubt()
-      return
+      return null
     }
-    const isEarly = doubted !== null && nowMs <= doubted.untilMs && now < doubted.lapsesAt
+
+    // An early attempt: on this node's clock, the fence before it has not ended yet. The next one waits for that.
+    const isEarly = doubted !== null && nodeMs <= doubted.untilMs && now < doubted.lapsesAt
     if (isEarly && keyAhead !== true && outcome === 'not-applied') {
-      this.#doubted = { ...doubted, endsAt: now + (doubted.untilMs - nowMs) + 1 }
-      return
+      this.#doubted = { ...doubted, endsAt: now + (doubted.untilMs - nodeMs) + 1 }
+      return null
     }
+
     // The attempt was stored, but has lost to a greater timestamp. Its retry need not wait for the rest of its fence.
-    if (outcome === 'unknown') this.noteDoubt({ ...sent, untilMs: Math.min(sent.untilMs, nowMs), endsAt: now })
+    if (outcome === 'unknown') this.noteDoubt({ ...sent, untilMs: Math.min(sent.untilMs, nodeMs), endsAt: now })
     this.#isKeyAhead ||= keyAhead === true
-    if (this.#isKeyAhead) return
+    if (this.#isKeyAhead) return null
     this.#refusals++
-    this.#fences.setTime(nowMs, now)
-    this.#fences.noteRoundTrip(sent.sentAt, now)
+    return { nodeMs, sentAt: sent.sentAt }
   }
 
   /** How long the next attempt must wait for the end of an earlier fence. */

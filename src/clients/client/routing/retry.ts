@@ -6,13 +6,12 @@ import type { Endpoint } from './endpoint.ts'
 import { type Failure, isFaultOfAddress, NO_RESPONSE, NOT_SENT } from '../operations.ts'
 import { clock } from '../time.ts'
 import { isTlsFailure } from '../errors/tls-failures.ts'
-import type { Route, Topology } from './topology.ts'
+import type { Topology } from './topology.ts'
 
 /** How often a call that fails fast checks whether the addresses that it waits for have turned out to be down. */
 const DOWN_CHECK_MS = 50
 
 export interface Request<T> extends Rules {
-  readonly route: Route | null
   /** Whether the request may leave an address that falls silent (`hedges.ts`). */
   readonly isHedged?: boolean
   /** Whether `send` queues the attempt, and tells `attempts` when it leaves. */
@@ -25,7 +24,7 @@ export async function withRetries<T extends { readonly ok: true }>(
   call: Call,
   request: Request<T>,
 ): Promise<T> {
-  const attempts = new Attempts<Endpoint, T>(call, request, topology.addressesFor(request.route), Math.random)
+  const attempts = new Attempts<Endpoint, T>(call, request, topology, Math.random)
   if (request.isWrite) call.write = attempts
   /** The success of the attempt that was last abandoned, or null if it fails. */
   let abandoned: Promise<T | null> | undefined

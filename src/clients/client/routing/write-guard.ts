@@ -5,8 +5,11 @@
 // a busy key forgets results, and so does a bucket that is cleared or deleted. So the first attempt *claims* the greatest
 // age at which a node would still accept it, and names the bucket's generation. It is refused if the key does not
 // remember that far back, or in another generation.
+//
+// A guard changes only its own state. It returns each attempt as a copy of the operation, and what a refusal means for
+// other writes in a `Verdict`, which its caller passes to `learn`.
 
-import { FencedWrite, type Fences } from './fences.ts'
+import { FencedWrite, type Fences, type LateAttempt } from './fences.ts'
 import { DATE_PRECISION_MS } from '../requests/node-clock.ts'
 import { type Failure, keyId, type Mode, type Operation } from '../operations.ts'
 
@@ -15,7 +18,7 @@ export const REPLICAS_MIN = 3
 const BUSY_MS = 60_000
 const BUSY_KEYS_MAX = 1000
 
-/** What the client knows about a bucket. A refusal corrects it. */
+/** What the client knows about a bucket. `learn` corrects it. */
 export interface BucketFacts {
   readonly settings: { readonly n: number; readonly isAtomic: boolean; readonly keepsVersions: boolean } | undefined
   /** The mode that writes expect. */
@@ -34,6 +37,19 @@ export interface GuardDeps {
   hasSeveralAddresses(): boolean
   /** Returns a new idempotency key, and the function that releases it. */
   number(bucket: string, key: string): { readonly idempotencyKey: string; readonly end: () => void }
+}
+
+/** What keeps an attempt from undoing its retry. */
+type Protection = 'fence' | 'claimed-age' | 'none'
+
+/** The step after a failure (`attempts.ts`), and what the failure means for other writes. */
+export interface Verdict {
+  readonly step: 'again' | 'fail' | 'fail-for-good'
+  /** Corrections of what the client knows about the bucket. */
+  readonly facts?: Pick<BucketFacts, 'hedgeGeneration' | 'hasFences'>
+  readonly lateAttempt?: LateAttempt | null
+  /** Whether the key forgets its results too soon for a claimed age. */
+  readonly isKeyBusy?: boolean
 }
 
 export class WriteGuard {
@@ -59,47 +75,50 @@ export class WriteGuard {
     return this.#lacksKey && this.#facts?.settings === undefined
   }
 
-  get #facts(): BucketFacts | undefined {
+  get #facts(): Readonly<BucketFacts> | undefined {
     return this.#deps.factsOf(this.#operation.bucket)
   }
 
-  get #lacksKey(): boolean {
-    return this.#operation.idempotencyKey === undefined && this.#operation.isRepeatable !== true
+  get #idempotencyKey(): string | undefined {
+    return this.#operation.idempotencyKey ?? this.#number?.idempotencyKey
   }
 
-  /** Sets the options of the next attempt. Returns a failure if that could apply an atomic write twice. */
-  prepare(isInDoubt: boolean, timeoutMs: number, now: number): Failure | null {
+  get #lacksKey(): boolean {
+    return this.#idempotencyKey === undefined && this.#operation.isRepeatable !== true
+  }
+
+  /** Returns the operation to send next, or a failure if another attempt could apply an atomic write twice. */
+  nextAttempt(isInDoubt: boolean, timeoutMs: number, now: number): Operation | Failure {
     const operation = this.#operation
     const facts = this.#facts
     // A bucket that becomes atomic on its first write does not show that mode in its settings until then.
     const isAtomic = operation.expectConflict === 'atomic' || facts?.settings?.isAtomic === true
     if (isInDoubt && isAtomic && this.#lacksKey) return NOT_REPEATABLE
-    if (!isInDoubt) this.#prepareFirst(isAtomic, timeoutMs, now)
-    else if (operation.idempotencyKey !== undefined) operation.retryAgeMs = Math.ceil(now - this.#firstAt)
-    const claimsAge = !isInDoubt && operation.retryAgeMs !== undefined
+
+    // Each attempt counts as the first until one may have been applied.
+    const claimsAge = !isInDoubt && this.#beginFirst(isAtomic, now) === 'claimed-age'
     this.mayBeAbandoned = (claimsAge || this.fenced?.isBounded === true) && facts?.hedgeGeneration !== undefined
-    operation.hedgeGeneration = this.mayBeAbandoned ? facts?.hedgeGeneration : undefined
-    operation.fence = undefined
-    return null
+    const idempotencyKey = this.#idempotencyKey
+    let retryAgeMs: number | undefined
+    // A request may take longer than an attempt's timeout, in a batch or on a slow link, but at most twice as long.
+    if (claimsAge) retryAgeMs = 2 * timeoutMs + DATE_PRECISION_MS
+    else if (isInDoubt && idempotencyKey !== undefined) retryAgeMs = Math.ceil(now - this.#firstAt)
+    const hedgeGeneration = this.mayBeAbandoned ? facts?.hedgeGeneration : undefined
+    const expectConflict = followsMode(operation) ? facts?.mode : operation.expectConflict
+    return { ...operation, expectConflict, idempotencyKey, retryAgeMs, hedgeGeneration }
   }
 
-  /** Each attempt counts as the first until one may have been applied. */
-  #prepareFirst(isAtomic: boolean, timeoutMs: number, now: number): void {
-    const deps = this.#deps
-    const operation = this.#operation
-    if ((isAtomic || operation.needsIdempotencyKey === true) && this.#lacksKey) {
-      this.#number = deps.number(operation.bucket, operation.key)
-      operation.idempotencyKey = this.#number.idempotencyKey
-    }
-    this.isRemembered = isAtomic && operation.idempotencyKey !== undefined
+  #beginFirst(isAtomic: boolean, now: number): Protection {
+    const { bucket, key, needsIdempotencyKey } = this.#operation
+    if ((isAtomic || needsIdempotencyKey === true) && this.#lacksKey) this.#number = this.#deps.number(bucket, key)
+    this.isRemembered = isAtomic && this.#idempotencyKey !== undefined
     this.#firstAt = now
     const protection = this.#protection(now)
-    this.fenced = protection === 'fence' ? (this.fenced ?? new FencedWrite(deps.fences)) : null
-    // A request may take longer than an attempt's timeout, in a batch or on a slow link, but at most twice as long.
-    operation.retryAgeMs = protection === 'claimed-age' ? 2 * timeoutMs + DATE_PRECISION_MS : undefined
+    this.fenced = protection === 'fence' ? (this.fenced ?? new FencedWrite()) : null
+    return protection
   }
 
-  #protection(now: number): 'fence' | 'claimed-age' | 'none' {
+  #protection(now: number): Protection {
     const { op, bucket, key, expectConflict, ifMatch, ifNoneMatch, leaseToken, isRepeatable } = this.#operation
     const facts = this.#facts
     if (facts?.settings === undefined || facts.hedgeGeneration === undefined || this.#isHedgeRefused) return 'none'
@@ -113,50 +132,53 @@ export class WriteGuard {
     return isPlain && facts.hasFences === true && facts.settings.keepsVersions ? 'fence' : 'none'
   }
 
-  /** Returns `again` if only the options of the attempt were refused. */
-  onFailure(failure: Failure, now: number): 'again' | 'fail' | 'fail-for-good' | undefined {
-    const { code } = failure
-    this.fenced?.noteFailure(failure, now)
-    if (this.#learnFromRefusal(failure, now)) return 'again'
-    // The key remembers a failed condition under the idempotency key, so no earlier attempt can apply any more.
-    if (code === 'precondition-failed' && this.isRemembered) return 'fail-for-good'
-    return code === 'retry-too-old' ? 'fail' : undefined
-  }
-
-  /** Returns whether the node has refused the fence, the generation or the claimed age. */
-  #learnFromRefusal(failure: Failure, now: number): boolean {
+  /** Returns null if the failure has nothing to do with the guard's options. */
+  onFailure(failure: Failure, now: number): Verdict | null {
     const { code, problem: { generation, nowMs } = {} } = failure
-    const facts: Pick<BucketFacts, 'hedgeGeneration' | 'hasFences'> = this.#facts ?? {}
-    const isRefused = code === 'hedge-refused'
-    if (this.fenced !== null && code === 'outside-fence' && typeof nowMs === 'number') return true
-    if (this.fenced !== null && isRefused && typeof generation === 'number') {
-      facts.hedgeGeneration = generation
-      return true
+    const facts = typeof generation === 'number' ? { hedgeGeneration: generation } : null
+    if (this.fenced !== null) {
+      const lateAttempt = this.fenced.onFailure(failure, now)
+      if (code === 'outside-fence' && typeof nowMs === 'number') return { step: 'again', lateAttempt }
+      if (code === 'hedge-refused') {
+        // A refusal that names no other generation is one of fences as such.
+        if (facts === null) this.fenced = null
+        return { step: 'again', facts: facts ?? { hasFences: false } }
+      }
     }
-    if (this.fenced !== null && isRefused) {
-      facts.hasFences = false
-      this.fenced = null
-      return true
+    if (this.mayBeAbandoned && (code === 'hedge-refused' || code === 'retry-too-old')) {
+      this.#isHedgeRefused = true
+      return facts === null ? { step: 'again', isKeyBusy: true } : { step: 'again', facts }
     }
-    if (!this.mayBeAbandoned || (!isRefused && code !== 'retry-too-old')) return false
-    if (typeof generation === 'number') facts.hedgeGeneration = generation
-    else this.#noteBusy(now)
-    this.#isHedgeRefused = true
-    return true
-  }
-
-  #noteBusy(now: number): void {
-    const { busyUntil } = this.#deps
-    if (busyUntil.size >= BUSY_KEYS_MAX) busyUntil.clear()
-    busyUntil.set(keyId(this.#operation.bucket, this.#operation.key), now + BUSY_MS)
+    // The key remembers a failed condition under the idempotency key, so no earlier attempt can apply any more.
+    if (code === 'precondition-failed' && this.isRemembered) return { step: 'fail-for-good' }
+    return code === 'retry-too-old' ? { step: 'fail' } : null
   }
 
   /** Releases a generated idempotency key, which must not be sent again. Call after the last attempt. */
   end(): void {
-    if (this.#number === null) return
-    this.#number.end()
-    this.#operation.idempotencyKey = undefined
-    this.#operation.retryAgeMs = undefined
+    this.#number?.end()
+  }
+}
+
+/**
+ * Whether the write expects the mode that the client last saw, so that it cannot recreate a deleted bucket. Writes other
+ * than puts and deletes need a certain mode, so a deleted bucket refuses them anyway.
+ */
+export function followsMode({ op, expectConflict }: Operation): boolean {
+  return (op === 'put' || op === 'delete') && expectConflict === undefined
+}
+
+/** Applies the verdict on one write to what all writes of the client share. */
+export function learn(deps: GuardDeps, { bucket, key }: Operation, verdict: Verdict, now: number): void {
+  const { facts, lateAttempt, isKeyBusy } = verdict
+  if (facts) Object.assign(deps.factsOf(bucket) ?? {}, facts)
+  if (lateAttempt) {
+    deps.fences.setTime(lateAttempt.nodeMs, now)
+    deps.fences.noteRoundTrip(lateAttempt.sentAt, now)
+  }
+  if (isKeyBusy) {
+    if (deps.busyUntil.size >= BUSY_KEYS_MAX) deps.busyUntil.clear()
+    deps.busyUntil.set(keyId(bucket, key), now + BUSY_MS)
   }
 }
 

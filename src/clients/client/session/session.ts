@@ -3,13 +3,14 @@
 
 import { inClientTerms } from './advice.ts'
 import { invalid, timeoutMsOf } from '../arguments.ts'
+import type { Step } from '../routing/attempts.ts'
 import { Call, type CallSpec } from '../routing/call.ts'
 import { ContextMemory } from './context-memory.ts'
 import { AuthError, ClosedError, type QuorateError, UnavailableError } from '../errors/errors.ts'
 import { HotReads } from '../routing/hot-reads.ts'
 import { type HttpRequest, type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import { KeyQueues } from './key-queues.ts'
-import { isLinearizable, type Operation, type Success } from '../operations.ts'
+import { type Failure, isLinearizable, type Operation, type Success } from '../operations.ts'
 import { type Request, withRetries } from '../routing/retry.ts'
 import { Sender } from '../routing/sender.ts'
 import { isMajority, type KnownSettings, needsAllReplicas, SettingsCache } from './settings-cache.ts'
@@ -19,7 +20,7 @@ import { clock } from '../time.ts'
 import { Topology } from '../routing/topology.ts'
 import type { ClientOptions, Receipt, WaitOptions } from '../api/types.ts'
 import { Warnings } from '../warnings.ts'
-import { type GuardDeps, WriteGuard } from '../routing/write-guard.ts'
+import { followsMode, type GuardDeps, learn, WriteGuard } from '../routing/write-guard.ts'
 import { WriteNumbers } from './write-numbers.ts'
 
 const TIMEOUT_MS_DEFAULT = 10_000
@@ -158,21 +159,21 @@ export class Session {
     if (--this.#calls === 0) this.#onIdle?.()
   }
 
-  async execute(call: Call, operation: Operation, onFailure?: Request<Success>['onFailure']): Promise<Success> {
+  /** Sends an operation on a key, with retries. `stepAfter` judges the failures that the session does not understand. */
+  async execute(
+    call: Call,
+    operation: Operation,
+    stepAfter?: (failure: Failure) => Step | undefined,
+  ): Promise<Success> {
     const { op, bucket, key } = operation
     const isHot = op === 'get' && this.#hotReads.note(bucket, key)
     const settings = this.settings.known(bucket)
     const stays = this.topology.discovers && staysWithSilentPrimary(operation, settings)
     const guard = op === 'get' ? null : new WriteGuard(this.#guardDeps, operation)
-    // Puts and deletes expect the mode that the client last saw, so that they cannot recreate a deleted bucket. Other
-    // writes need a certain mode, so a deleted bucket refuses them anyway.
-    const followsMode = (op === 'put' || op === 'delete') && operation.expectConflict === undefined
     const send: Request<Success>['send'] = (endpoint, timeoutMs, attempts) => {
-      const refusal = guard?.prepare(attempts.isInDoubt, timeoutMs, clock.now())
-      if (refusal) throw call.refused(refusal)
-      const expectConflict = followsMode ? this.settings.modeOf(bucket) : undefined
-      const sent = expectConflict ? { ...operation, expectConflict } : operation
-      return this.#sender.send(endpoint, { call, attempts, operation: sent, timeoutMs })
+      const next = guard?.nextAttempt(attempts.isInDoubt, timeoutMs, clock.now()) ?? operation
+      if ('ok' in next) throw call.refused(next)
+      return this.#sender.send(endpoint, { call, attempts, operation: next, timeoutMs })
     }
     const request: Request<Success> = {
       route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings), stays },
@@ -186,13 +187,11 @@ export class Session {
               .load(bucket, endpoint, timeoutMs)
               .then((failure) => failure ?? send(endpoint, timeoutMs, attempts))
           : send(endpoint, timeoutMs, attempts),
-      onFailure: (failure) => {
-        if (failure.code === 'precondition-failed') this.#noteCondition(operation, parseReceipt(failure.receipt))
-        if (failure.code !== 'wrong-bucket-mode') return onFailure?.(failure)
-        if (failure.problem?.['configured'] !== true) return 'fail'
-        this.settings.noteMode(bucket, failure.problem['conflict'])
-        // Do not retry a write in doubt: its earlier attempt was meant for the deleted bucket.
-        return followsMode && !call.isInDoubt ? 'later' : 'fail'
+      stepAfter: (failure, now) => {
+        const verdict = guard?.onFailure(failure, now)
+        if (!verdict) return this.#stepAfter(call, operation, failure) ?? stepAfter?.(failure)
+        learn(this.#guardDeps, operation, verdict, now)
+        return verdict.step
       },
     }
     let result: Success
@@ -207,6 +206,15 @@ export class Session {
     this.settings.noteAtomic(bucket, isAtomic)
     this.topology.noteRingVersion(result.receipt.ring)
     return result
+  }
+
+  #stepAfter(call: Call, operation: Operation, { code, problem, receipt }: Failure): Step | undefined {
+    if (code === 'precondition-failed') this.#noteCondition(operation, parseReceipt(receipt))
+    if (code !== 'wrong-bucket-mode') return undefined
+    if (problem?.['configured'] !== true) return 'fail'
+    this.settings.noteMode(operation.bucket, problem['conflict'])
+    // Do not retry a write in doubt: its earlier attempt was meant for the deleted bucket.
+    return followsMode(operation) && !call.isInDoubt ? 'later' : 'fail'
   }
 
   /** The guarantee alone does not tell: in a bucket that reads one replica, an exact condition is `eventual` too. */
