@@ -19,7 +19,8 @@ const SWAGGER = 'node_modules/swagger-ui-dist'
 /** @type {string[]} The files that the pages are made of, if this run has built them. */
 export const copiedFiles = []
 
-const digest = digestOf(['scripts/build', 'package-lock.json', 'src/clients/console', 'src/support/shell-word.ts'])
+const SHARED = ['src/support/shell-word.ts', 'src/core/membership', 'src/core/ring/partition.ts']
+const digest = digestOf(['scripts/build', 'package-lock.json', 'src/clients/console', ...SHARED])
 const stamp = join(target, 'sources.sha256')
 if (!existsSync(stamp) || readFileSync(stamp, 'utf8') !== digest) await build()
 

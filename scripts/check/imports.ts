@@ -87,7 +87,7 @@ export function importViolations(
         if (layerOf(source.path) === layerOf(target)) addEdge(source.path, target, source, start)
         else addEdge(layerOf(source.path), layerOf(target), source, start)
       } else if (!OPEN_TO_ALL.includes(to)) {
-        const refusal = refuseImport(from, allowed, to, typeOnly)
+        const refusal = allowed.files?.includes(target) ? null : refuseImport(from, allowed, to, typeOnly)
         if (refusal !== null) fail(refusal)
         addEdge(from, to, source, start)
       }

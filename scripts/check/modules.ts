@@ -47,6 +47,8 @@ export interface AllowedImports {
   readonly values: readonly string[]
   /** Modules from which only `import type` is allowed. */
   readonly types?: readonly string[]
+  /** Single files of other modules that may be imported. */
+  readonly files?: readonly string[]
   /** npm packages that may be imported; any when absent. */
   readonly packages?: readonly string[]
   /** Whether `node:` modules may be imported; true when absent. */
@@ -75,6 +77,7 @@ export const SCRIPTS_THAT_RUN_TESTS: readonly string[] = [
   'scripts/fuzz/harnesses/directory-harness.ts',
 ]
 
+const BUCKET_SETTINGS = 'src/core/membership/bucket-settings.ts'
 const LOWER = ['protocol', 'ports', 'core']
 const ENGINE = [
   'storage',
@@ -165,11 +168,13 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   testing: { values: ['cli', 'client'], packages: [] },
   client: {
     values: ['message-pack', 'duration', 'prefix-scope', 'narrowed-context', 'silence'],
+    files: [BUCKET_SETTINGS],
     packages: ['msgpackr', 'xxhash-wasm'],
   },
   console: {
     values: [],
     types: ['schemas', 'client'],
+    files: [BUCKET_SETTINGS, 'src/core/membership/setting-texts.ts'],
     packages: ['preact', 'uplot', 'structured-headers'],
     nodeModules: false,
   },

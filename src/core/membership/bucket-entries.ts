@@ -153,7 +153,7 @@ function parseSettings(text: string): Parsed {
     const setting = SETTINGS[name]
     if (setting.group !== 'basic' && !given.has(name)) return setting.default
     const field = name === 'conflict' && given.has('reservation') ? 'reserved' : name
-    return read<unknown>(field, setting.accepts)
+    return read<unknown>(field, setting.type.accepts)
   })
   if (given.has('reservation')) return { settings, reservation: read('reservation', isCount) }
   return given.has('edits') ? { settings, edits: parseEdits(given.get('edits')) } : { settings }

@@ -22,13 +22,7 @@ export const OPERATION_TIMEOUT_MS = 5000
 export const HINT_WAIT_MS_MAX = 2000
 export const OPERATION_TIMEOUT_MS_MAX = 60_000
 
-/** A hundred years, which keeps every expiry date within four-digit years. */
-export const TTL_SECONDS_MAX = 3_155_760_000
-
-/** A smaller `maxBytes` is almost certainly a missing unit. */
-export const MAX_BYTES_MIN = 1024
-export const LOCAL_CACHE_MS_MAX = 60_000
-
+export { LOCAL_CACHE_MS_MAX, MAX_BYTES_MIN, TTL_SECONDS_MAX } from '../../core/membership/bucket-settings.ts'
 export { LEASE_MS_MAX } from '../../core/causality/lease-token.ts'
 
 export const IDEMPOTENCY_KEY_MAX = 64

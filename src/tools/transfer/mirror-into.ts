@@ -5,6 +5,7 @@
 // Invariant: a state that names both generations is stored before the first key is written. A target that holds keys
 // without such a state was filled by something else.
 
+import { settingsWhere } from '../../core/membership/bucket-settings.ts'
 import { shellWord } from '../../support/shell-word.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { escapeText, quote } from '../command/text.ts'
@@ -15,8 +16,7 @@ import { type MirrorParts, refuseClearedSource } from './mirror-loop.ts'
 import type { Head, MirrorState } from './mirror-state.ts'
 import { generationOf } from './mirror-target.ts'
 
-/** The settings that applications would miss after they have switched to the target. */
-const KEPT_SETTINGS = ['ttlSeconds', 'ordered', 'maxBytes']
+const KEPT_SETTINGS = settingsWhere(({ moves }) => moves)
 const QUORUM_SETTINGS = ['r', 'w', 'sloppy']
 
 /** Refuses a target that is not configured in the source's mode, or that evicts. */

@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { escapeText } from '../command/text.ts'
-import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
+import { DEFAULT_BUCKET, settingNamed } from '../../core/membership/bucket-settings.ts'
 import type { Settings } from './buckets.ts'
 
 export interface SettingChange {
@@ -20,6 +20,8 @@ export function changesBetween(before: Settings, after: Settings): SettingChange
     .map((setting) => ({ setting, from: valueIn(before, setting), to: valueIn(after, setting) }))
     .filter(({ from, to }) => !isDeepStrictEqual(from, to))
 }
+
+export const isFixed = ({ setting }: SettingChange): boolean => settingNamed(setting)?.isFixed === true
 
 /** Spells a value as `quorate bucket` takes it. */
 export function textOf(value: unknown): string {

@@ -15,6 +15,7 @@ test('an edit gives the page a new file, and a build without one writes nothing'
   for (const part of [
     'src/clients/console',
     'src/support/shell-word.ts',
+    'src/core',
     'scripts/build',
     'package.json',
     'tsconfig.json',

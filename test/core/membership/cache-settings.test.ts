@@ -15,7 +15,7 @@ const tableOf = (changes: Partial<BucketSettings>): BucketTable =>
   new Map([['b', { generation: 0, revision: 1, settings: { ...DEFAULT_BUCKET, ...changes } }]])
 
 test('every setting accepts its default', () => {
-  for (const [name, setting] of Object.entries(SETTINGS)) expect(setting.accepts(setting.default), name).toBe(true)
+  for (const [name, setting] of Object.entries(SETTINGS)) expect(setting.type.accepts(setting.default), name).toBe(true)
 })
 
 test('a bucket without cache settings is encoded with the basic settings alone', () => {

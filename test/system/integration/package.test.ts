@@ -398,6 +398,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     expect([...modules].sort()).toEqual([
       'clients/adapters',
       'clients/client',
+      'core/membership',
       'support/duration.ts',
       'support/message-pack.ts',
       'support/narrowed-context.ts',

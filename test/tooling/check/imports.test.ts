@@ -36,6 +36,13 @@ describe('the import check', () => {
     expect(check({ 'src/dynamo/storage/segment/log.ts': text })).toEqual([])
   })
 
+  test('a file that the table allows does not open the rest of its module', () => {
+    const text = `import '../../core/membership/bucket-settings.ts'\nimport '../../core/membership/setting-texts.ts'`
+    expect(check({ 'src/clients/client/a.ts': text })).toEqual([
+      'src/clients/client/a.ts:2 client must not import core',
+    ])
+  })
+
   test('strings and comments are not imports', () => {
     const text = `
       // import { put } from '../coordinator/put.ts'

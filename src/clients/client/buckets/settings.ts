@@ -1,39 +1,23 @@
-// Bucket settings as callers write them. The client imports nothing of the server, so a test checks that these tables
-// match the server's.
+// Bucket settings as callers write them.
 
+import {
+  DEFAULT_BUCKET,
+  FIXED_SETTINGS,
+  FREE_SETTINGS,
+  PRESETS,
+  type SettingName,
+  settingNamed,
+} from '../../../core/membership/bucket-settings.ts'
 import { BUCKET_SETTING_SEPARATORS, plainName } from '../../../support/spelling/match.ts'
 import { invalid, millisecondsOf, shown } from '../arguments.ts'
 import { ConflictError } from '../errors/errors.ts'
 import { type Fields, isRecord } from '../operations.ts'
 import type { BucketSettings } from '../api/types.ts'
 
-/** The default of each setting. A node leaves some settings out of its answer while they have their defaults. */
-export const DEFAULT_SETTINGS: Required<BucketSettings> & Fields = {
-  n: 3,
-  r: 'quorum',
-  w: 'quorum',
-  sloppy: true,
-  conflict: 'siblings',
-  durability: 'durable',
-  ttlSeconds: null,
-  ttlJitter: 0,
-  eviction: false,
-  maxBytes: null,
-  staleWhileRevalidateSeconds: 0,
-  negativeTtlSeconds: 0,
-  localCacheMs: 0,
-  values: 'auto',
-  ordered: false,
-  changesSeconds: 0,
-}
-export const FIXED: readonly string[] = ['n', 'conflict', 'durability', 'eviction']
-const FREE = Object.keys(DEFAULT_SETTINGS).filter((name) => !FIXED.includes(name))
-export const SETTING_NAMES: readonly string[] = [...FIXED, ...FREE, 'preset']
-export const SETTINGS_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
-  ['sessions', { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' }],
-  ['cache', { conflict: 'lww', durability: 'memory', eviction: true, r: 1, ttlJitter: 0.1 }],
-  ['locks', { conflict: 'atomic', durability: 'durable', r: 'quorum', w: 'quorum', sloppy: false }],
-])
+/** A node leaves some settings out of its answer. This fails to compile if the public type and the table disagree. */
+const DEFAULTS: Fields = DEFAULT_BUCKET satisfies Required<BucketSettings> & Pick<BucketSettings, SettingName>
+const SETTING_NAMES: readonly string[] = [...FIXED_SETTINGS, ...FREE_SETTINGS, 'preset']
+export const SETTINGS_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map(Object.entries(PRESETS))
 
 /** Converts the spellings of `quorate bucket` to those of a node's answer, so that they can be compared. */
 export function canonicalSettings(given: unknown): Fields {
@@ -52,15 +36,15 @@ export function canonicalSettings(given: unknown): Fields {
 }
 
 function valueOf(name: string, text: string): unknown {
-  if (typeof DEFAULT_SETTINGS[name] === 'boolean')
+  const type = settingNamed(name)?.type
+  if (type?.kind === 'flag')
     return /^(true|\??1|yes|on)$/.test(text) || (/^(false|\??0|no|off)$/.test(text) ? false : text)
   if (/^(\d+|\d*\.\d+)$/.test(text)) return Number(text)
   const isNone = text === 'none' || text === 'null'
-  if (isNone && DEFAULT_SETTINGS[name] === null) return null
-  if (!/(Seconds|Ms)$/.test(name)) return text
+  if (isNone && type?.accepts(null)) return null
+  if (type?.unitMs === undefined) return text
   const ms = isNone ? 0 : Math.round(millisecondsOf(text, 1))
-  if (Number.isNaN(ms)) return text
-  return name.endsWith('Ms') ? ms : ms / 1000
+  return Number.isNaN(ms) ? text : ms / type.unitMs
 }
 
 /** Validates settings as a node would. They are not sent, because the bucket already exists. */
@@ -81,8 +65,8 @@ export function checkAgainstExisting(bucket: string, settings: Fields, existing:
   checkSettingNames(settings, existing)
   const { preset } = settings
   const wanted = { ...SETTINGS_BY_PRESET.get(preset), ...settings }
-  const actual = { ...DEFAULT_SETTINGS, ...existing }
-  const name = FIXED.find((one) => one in wanted && wanted[one] !== actual[one])
+  const actual = { ...DEFAULTS, ...existing }
+  const name = FIXED_SETTINGS.find((one) => one in wanted && wanted[one] !== actual[one])
   if (name === undefined) return
   const found = `bucket ${shown(bucket)} has ${name}=${String(actual[name])}, not ${String(wanted[name])}`
   const message = `${found}; that setting is fixed, so use another bucket or delete this one first`
@@ -91,7 +75,7 @@ export function checkAgainstExisting(bucket: string, settings: Fields, existing:
 
 /** Describes each requested setting that the existing bucket does not have. */
 export function unappliedSettings({ preset, ...settings }: Fields, existing: Fields): string[] {
-  const actual = { ...DEFAULT_SETTINGS, ...existing }
+  const actual = { ...DEFAULTS, ...existing }
   return Object.entries({ ...SETTINGS_BY_PRESET.get(preset), ...settings })
     .filter(([name, wanted]) => comparable(wanted) !== comparable(actual[name]))
     .map(([name, wanted]) => `${name} at ${shown(actual[name])} instead of ${shown(wanted)}`)

@@ -2,36 +2,24 @@
 // The node validates them.
 
 import { useState } from 'preact/hooks'
+import {
+  PRESETS,
+  SETTING_NAMES,
+  type SettingName,
+  SETTINGS,
+  withDefaults,
+} from '../../../core/membership/bucket-settings.ts'
+import { SETTING_TEXTS } from '../../../core/membership/setting-texts.ts'
 import { ApiError, request, segment } from '../api/http.ts'
 import type { Settings } from '../api/types.ts'
 import { useAction } from '../state/hooks.ts'
 import { CheckField, Dialog, Form, SelectField, Submit, TextField } from '../ui/form.tsx'
 import { type Kind, kindOf, KINDS } from './modes.ts'
 
-type Field = Exclude<keyof Settings, 'conflict' | 'eviction'>
-type Draft = Readonly<Record<Field, string>>
+type Draft = Readonly<Record<SettingName, string>>
 
-const DEFAULTS: Draft = {
-  n: '3',
-  r: 'quorum',
-  w: 'quorum',
-  sloppy: 'true',
-  durability: 'durable',
-  ttlSeconds: '',
-  ttlJitter: '0',
-  maxBytes: '',
-  staleWhileRevalidateSeconds: '0',
-  negativeTtlSeconds: '0',
-  localCacheMs: '0',
-  values: 'auto',
-  ordered: 'false',
-  changesSeconds: '0',
-}
-/** The values of the node's `cache` and `locks` presets. */
-const STARTS: Partial<Record<Kind, Partial<Draft>>> = {
-  cache: { durability: 'memory', r: '1', ttlJitter: '0.1' },
-  atomic: { sloppy: 'false' },
-}
+const FIELDS = Object.keys(SETTING_TEXTS) as readonly SettingName[]
+const STARTS: Partial<Record<Kind, Partial<Settings>>> = { cache: PRESETS.cache, atomic: PRESETS.locks }
 
 interface Props {
   readonly existing?: { readonly name: string; readonly settings: Settings; readonly etag: string }
@@ -44,25 +32,16 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
   const [kind, setKind] = useState<Kind>(existing ? kindOf(existing.settings) : 'siblings')
   const [edits, setEdits] = useState<Partial<Draft>>({})
   const action = useAction()
-  const before = existing ? draftOf(existing.settings) : DEFAULTS
-  const draft = { ...before, ...(!existing && STARTS[kind]), ...edits }
-  const canSpill = (kind === 'siblings' || kind === 'lww') && draft.durability === 'durable'
-  const hidden: readonly Field[] = [
-    ...(canSpill ? [] : (['values'] as const)),
-    ...(kind === 'cache'
-      ? (['changesSeconds'] as const)
-      : (['maxBytes', 'staleWhileRevalidateSeconds', 'negativeTtlSeconds'] as const)),
-    ...(kind === 'atomic' ? (['localCacheMs', 'durability', 'r', 'w'] as const) : []),
-  ]
-  const field = (which: Field) => ({
-    value: draft[which],
-    onChange: (value: string) => setEdits({ ...edits, [which]: value }),
-  })
+  const before = draftOf(existing?.settings ?? {})
+  const start = existing ? before : draftOf({ conflict: kind, ...STARTS[kind] })
+  const edited = { ...start, ...edits }
+  const offered = FIELDS.filter((one) => isOffered(one, kind, edited))
+  const draft = { ...start, ...Object.fromEntries(offered.map((one) => [one, edited[one]])) }
 
   const save = async (): Promise<void> => {
-    const changed = (Object.keys(draft) as Field[]).filter((one) => draft[one] !== before[one] && !hidden.includes(one))
+    const changed = SETTING_NAMES.filter((one) => draft[one] !== before[one])
     const json = {
-      ...(!existing && (kind === 'cache' ? { conflict: 'lww', eviction: true } : { conflict: kind })),
+      ...(!existing && { conflict: draft.conflict }),
       ...Object.fromEntries(changed.map((one) => [one, jsonOf(draft[one])])),
     }
     const headers = existing ? { 'if-match': existing.etag } : { 'if-none-match': '*' }
@@ -77,7 +56,21 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
     onSaved(name)
   }
   const numbers = Array.from({ length: Math.min(15, Number(draft.n) || 1) }, (_, index) => String(index + 1))
-  const levels = (current: string): string[] => [...new Set(['quorum', 'all', ...numbers, current])]
+  const control = (which: SettingName) => {
+    const { type, isFixed } = SETTINGS[which]
+    const props = {
+      key: which,
+      label: which,
+      ...SETTING_TEXTS[which].field,
+      disabled: existing !== undefined && isFixed === true,
+      value: draft[which],
+      onChange: (value: string | boolean) => setEdits({ ...edits, [which]: String(value) }),
+    }
+    if (type.kind === 'flag') return <CheckField {...props} value={props.value === 'true'} />
+    const options = type.kind === 'level' ? [...new Set(['quorum', 'all', ...numbers, props.value])] : type.words
+    return options ? <SelectField {...props} options={options} /> : <TextField {...props} />
+  }
+  const flags = offered.filter((one) => SETTINGS[one].type.kind === 'flag')
   return (
     <Dialog title={existing ? 'Settings of' : 'New bucket'} name={existing?.name} onClose={onClose}>
       <Form onSubmit={() => action.run(save)}>
@@ -105,94 +98,8 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
         )}
         <details open={existing !== undefined}>
           <summary>Replication and expiry</summary>
-          <div class="fields">
-            <TextField
-              label="Replicas (N)"
-              hint="Copies of each key."
-              disabled={existing !== undefined}
-              {...field('n')}
-            />
-            {kind !== 'atomic' && (
-              <>
-                <SelectField
-                  label="Read quorum (R)"
-                  hint="Answers that a read awaits."
-                  options={levels(draft.r)}
-                  {...field('r')}
-                />
-                <SelectField
-                  label="Write quorum (W)"
-                  hint="Answers that a write awaits."
-                  options={levels(draft.w)}
-                  {...field('w')}
-                />
-                <SelectField
-                  label="Durability"
-                  hint="Durable waits for the disk."
-                  options={['durable', 'memory']}
-                  disabled={existing !== undefined}
-                  {...field('durability')}
-                />
-                <TextField label="Local cache (ms)" hint="How stale a hot key may be." {...field('localCacheMs')} />
-              </>
-            )}
-            {canSpill && (
-              <SelectField
-                label="Values"
-                hint="Auto moves them to disk when memory runs short."
-                options={['auto', 'disk', 'memory']}
-                {...field('values')}
-              />
-            )}
-            <TextField
-              label="Default TTL"
-              hint="Seconds, or such as 5m or 7d."
-              placeholder="none"
-              {...field('ttlSeconds')}
-            />
-            <TextField label="TTL jitter" hint="From 0 to 1. Spreads expiries." {...field('ttlJitter')} />
-            {kind !== 'cache' && (
-              <TextField
-                label="Change feed"
-                hint="How long a consumer may be away, such as 1d. 0 turns it off."
-                {...field('changesSeconds')}
-              />
-            )}
-            {kind === 'cache' && (
-              <>
-                <TextField
-                  label="Size per node"
-                  hint="Such as 512MiB."
-                  placeholder="free memory"
-                  {...field('maxBytes')}
-                />
-                <TextField
-                  label="Stale window"
-                  hint="Seconds that a lease read may get an expired value."
-                  {...field('staleWhileRevalidateSeconds')}
-                />
-                <TextField
-                  label="Negative TTL"
-                  hint="Seconds that a known miss is remembered."
-                  {...field('negativeTtlSeconds')}
-                />
-              </>
-            )}
-          </div>
-          {kind !== 'atomic' && (
-            <CheckField
-              label="Sloppy quorum"
-              hint="Fallbacks answer for unreachable replicas, so requests keep working."
-              value={draft.sloppy === 'true'}
-              onChange={(isOn) => setEdits({ ...edits, sloppy: String(isOn) })}
-            />
-          )}
-          <CheckField
-            label="Ordered keys"
-            hint="An index in memory lists keys in order and by range."
-            value={draft.ordered === 'true'}
-            onChange={(isOn) => setEdits({ ...edits, ordered: String(isOn) })}
-          />
+          <div class="fields">{offered.filter((one) => !flags.includes(one)).map(control)}</div>
+          {flags.map(control)}
         </details>
         <Submit action={action} onCancel={onClose}>
           {existing ? 'Save settings' : 'Create bucket'}
@@ -202,9 +109,15 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
   )
 }
 
-function draftOf(settings: Settings): Draft {
-  const fields = Object.keys(DEFAULTS) as Field[]
-  return Object.fromEntries(fields.map((one) => [one, String(settings[one] ?? DEFAULTS[one])])) as Draft
+function isOffered(name: SettingName, kind: Kind, { durability }: Draft): boolean {
+  if (name === 'values') return (kind === 'siblings' || kind === 'lww') && durability === 'durable'
+  const { onlyFor = kind, notFor } = SETTINGS[name]
+  return SETTING_TEXTS[name].field !== undefined && onlyFor === kind && notFor !== kind
+}
+
+function draftOf(shown: object): Draft {
+  const settings = withDefaults(shown)
+  return Object.fromEntries(FIELDS.map((one) => [one, String(settings[one] ?? '')])) as Draft
 }
 
 /** Text with a unit goes to the node as it is. */

@@ -1,17 +1,17 @@
 // TypeBox schemas of JSON bodies, queries and paths. They validate requests and make up the OpenAPI document. No
 // request body allows unknown properties.
 
-import { type Static, type TSchema, Type } from 'typebox'
+import { type TSchema, Type } from 'typebox'
 import { COMBINED_WRITES_MAX } from '../../../core/combined-writes.ts'
-import { CONFLICT_MODES } from '../../../core/causality/merge-policy.ts'
 import {
   type BucketSettings,
-  CHANGES_SECONDS_MAX,
-  DURABILITIES,
   type Preset,
   PRESETS,
-  VALUE_PLACES,
+  SETTING_NAMES,
+  SETTINGS,
 } from '../../../core/membership/bucket-settings.ts'
+import { SETTING_TEXTS } from '../../../core/membership/setting-texts.ts'
+import type { SettingType } from '../../../core/membership/setting-types.ts'
 import {
   optional,
   text,
@@ -32,98 +32,30 @@ import {
   KEY_BYTES_MAX,
   LIST_LIMIT_DEFAULT,
   LIST_LIMIT_MAX,
-  LOCAL_CACHE_MS_MAX,
-  MAX_BYTES_MIN,
   SHARDS_MAX,
-  TTL_SECONDS_MAX,
 } from '../../service/limits.ts'
 import { PAGE_BYTES_MAX, WAIT_MS_MAX, WATCH_WAIT_MS } from '../limits.ts'
 import { FIELD_SCHEMAS, schemasOf } from '../options.ts'
 import { flagParameter, parameterOf } from '../parameters.ts'
 import { PROBLEMS } from '../errors/problems.ts'
 
-const LevelJson = Type.Union([
-  Type.Integer({ minimum: 1, maximum: 15 }),
-  Type.Literal('one'),
-  Type.Literal('quorum'),
-  Type.Literal('all'),
-])
+function schemaOf({ kind, accepts, words = [], range, isWhole }: SettingType, description?: string): TSchema {
+  if (kind === 'flag') return flag(description)
+  if (kind === 'choice') return oneOf(words, description)
+  const amount = isWhole ? Type.Integer : Type.Number
+  const about = description === undefined ? {} : { description }
+  const others = [...words.map((word) => Type.Literal(word)), ...(accepts(null) ? [Type.Null()] : [])]
+  return others.length === 0 ? amount({ ...range, ...about }) : Type.Union([amount({ ...range }), ...others], about)
+}
 
-const ttlSeconds = Type.Number({ exclusiveMinimum: 0, maximum: TTL_SECONDS_MAX })
-
-export const BucketJson = only({
-  n: Type.Integer({
-    minimum: 1,
-    maximum: 15,
-    description: 'The replication factor. It cannot change once it is configured or the bucket holds keys.',
-  }),
-  r: LevelJson,
-  w: LevelJson,
-  sloppy: flag('Whether fallbacks may replace unreachable primary replicas (sloppy quorum).'),
-  conflict: oneOf(
-    CONFLICT_MODES,
-    'How concurrent writes are resolved: kept as siblings, last write wins, ordered by a majority of the primary replicas (`atomic`, which is linearizable), or merged as a `counter`, `set` or `map`. Fixed under the same conditions as `n`.',
-  ),
-  durability: oneOf(
-    DURABILITIES,
-    'Whether a write waits until it is on disk (`durable`) or only until it is in memory. Fixed under the same conditions as `n`.',
-  ),
-  ttlSeconds: orNull(ttlSeconds),
-  ttlJitter: Type.Number({ minimum: 0, maximum: 1 }),
-  eviction: optional(
-    flag(
-      'Whether values are evicted when memory runs short, instead of writes being refused. Needs `lww`. Fixed under the same conditions as `n`. This and the next four settings are shown only if one of them is in use.',
-    ),
-  ),
-  maxBytes: optional(
-    orNull(
-      Type.Integer({ minimum: MAX_BYTES_MIN, maximum: Number.MAX_SAFE_INTEGER }),
-      'The memory budget of an eviction bucket on each node. With `null`, it uses what other buckets leave.',
-    ),
-  ),
-  staleWhileRevalidateSeconds: optional(
-    Type.Number({
-      minimum: 0,
-      maximum: TTL_SECONDS_MAX,
-      description: 'How long after its expiry a value may be served to lease reads. Needs `eviction`.',
+export const BucketJson = only(
+  Object.fromEntries(
+    SETTING_NAMES.map((name) => {
+      const schema = schemaOf(SETTINGS[name].type, SETTING_TEXTS[name].description)
+      return [name, SETTINGS[name].group === 'basic' ? schema : optional(schema)]
     }),
   ),
-  negativeTtlSeconds: optional(
-    Type.Number({
-      minimum: 0,
-      maximum: TTL_SECONDS_MAX,
-      description: 'How long a DELETE with a lease token records that the key does not exist. Needs `eviction`.',
-    }),
-  ),
-  localCacheMs: optional(
-    Type.Integer({
-      minimum: 0,
-      maximum: LOCAL_CACHE_MS_MAX,
-      description: 'How old a hot key’s R=1 answer from the coordinator’s memory may be; 0 turns that off.',
-    }),
-  ),
-  values: optional(
-    oneOf(
-      VALUE_PLACES,
-      'When values move from memory to disk: `auto` (the default, which is not shown) when the node would otherwise soon refuse writes, `disk` soon after they are written, `memory` never. Applies to durable `siblings` and `lww` buckets without eviction.',
-    ),
-  ),
-  ordered: optional(
-    flag(
-      'Whether keys can be listed in byte order and by range. Overwriting a value does not touch the index. Shown only if it is true.',
-    ),
-  ),
-  changesSeconds: optional(
-    Type.Number({
-      minimum: 0,
-      maximum: CHANGES_SECONDS_MAX,
-      description:
-        'How long a consumer of the change feed may be away. With 0 (the default, which is not shown) there is no feed. Not with `eviction`.',
-    }),
-  ),
-} satisfies Record<keyof BucketSettings, TSchema>)
-
-const bucketChanges = Type.Partial(BucketJson, { additionalProperties: false })
+)
 
 const preset = oneOf(
   Object.keys(PRESETS),
@@ -138,13 +70,14 @@ export type BucketChangesShape = Partial<BucketSettings> & {
 
 export const BucketChangesJson = only({
   preset: optional(preset),
-  ...bucketChanges.properties,
-  mode: optional(oneOf(CONFLICT_MODES, 'Another name for `conflict`. If both are given, the two must agree.')),
-  ttl: optional(orNull(ttlSeconds, 'Another name for `ttlSeconds`. If both are given, the two must agree.')),
+  ...Type.Partial(BucketJson).properties,
+  mode: optional(
+    schemaOf(SETTINGS.conflict.type, 'Another name for `conflict`. If both are given, the two must agree.'),
+  ),
+  ttl: optional(
+    schemaOf(SETTINGS.ttlSeconds.type, 'Another name for `ttlSeconds`. If both are given, the two must agree.'),
+  ),
 })
-
-// Fails to compile if the schema and the `BucketSettings` type disagree.
-void ((changes: Static<typeof bucketChanges>): Partial<BucketSettings> => changes)
 
 export const BucketsJson = Type.Object({
   buckets: rows({ name: text(), configured: flag(), settings: BucketJson }),

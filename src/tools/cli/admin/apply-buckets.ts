@@ -4,15 +4,15 @@
 
 import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
-import { type JsonObject, objectsAt } from '../../command/json-object.ts'
+import { objectsAt } from '../../command/json-object.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import {
   type BucketSettings,
-  DEFAULT_BUCKET,
-  FIXED_SETTINGS,
+  quorumAboveN,
   whyContradictory,
+  withDefaults,
 } from '../../../core/membership/bucket-settings.ts'
-import { changesBetween, describeChanges, type SettingChange, textOf } from '../../transfer/setting-changes.ts'
+import { changesBetween, describeChanges, isFixed, type SettingChange, textOf } from '../../transfer/setting-changes.ts'
 import type { NodeClient } from '../connection/node-client.ts'
 import { type CommandIo, print, printJson, printStatus } from '../terminal/command-io.ts'
 import type { WantedBucket } from './bucket-file.ts'
@@ -55,7 +55,7 @@ async function plan(node: NodeClient, wanted: readonly WantedBucket[]): Promise<
   for (const bucket of wanted) {
     const { name } = bucket
     const own = configured.get(name)
-    const before = completed(own ?? (await node.askJson('GET', bucketPath(name), 'n')))
+    const before = withDefaults(Object.fromEntries(own ?? (await node.askJson('GET', bucketPath(name), 'n'))))
     const settings = { ...before, ...bucket.settings }
     const changes = changesBetween(before, settings)
     const isKept = changes.length === 0 && (own !== undefined || !bucket.configured)
@@ -64,23 +64,17 @@ async function plan(node: NodeClient, wanted: readonly WantedBucket[]): Promise<
   return steps
 }
 
-function completed(shown: JsonObject): BucketSettings {
-  return { ...DEFAULT_BUCKET, ...Object.fromEntries(shown) }
-}
-
 /** A setting is fixed once its bucket is configured or holds keys. */
 async function refuseFixedChanges(node: NodeClient, steps: readonly Step[]): Promise<void> {
-  const fixedIn = ({ changes }: Step): SettingChange[] =>
-    changes.filter(({ setting }) => FIXED_SETTINGS.some((fixed) => fixed === setting))
-  const suspects = steps.filter((step) => fixedIn(step).length > 0)
+  const suspects = steps.filter(({ changes }) => changes.some(isFixed))
   if (suspects.length === 0) return
   const existing = objectsAt(await node.askJson('GET', '/v1/buckets?all=true', 'buckets'), 'buckets').map(nameOf)
   const conflicts = suspects
     .filter(({ name }) => existing.includes(name))
     .map((step) => {
-      const each = fixedIn(step).map(
-        ({ setting, from, to }) => `${setting}=${textOf(from)} (the file has ${textOf(to)})`,
-      )
+      const each = step.changes
+        .filter(isFixed)
+        .map(({ setting, from, to }) => `${setting}=${textOf(from)} (the file has ${textOf(to)})`)
       return `the bucket ${quote(step.name)} ${step.action === 'create' ? 'holds keys' : 'exists'} with ${each.join(', ')}`
     })
   if (conflicts.length === 0) return
@@ -96,9 +90,9 @@ function refuseContradictions(steps: readonly Step[]): void {
   }
 }
 
-function whyQuorumTooLarge({ n, r, w }: BucketSettings): string | null {
-  const [name, level] = Object.entries({ r, w }).find(([, one]) => typeof one === 'number' && one > n) ?? []
-  return name === undefined ? null : `${name} must be at most n, which is ${n} (got ${level})`
+function whyQuorumTooLarge(settings: BucketSettings): string | null {
+  const name = quorumAboveN(settings)
+  return name === undefined ? null : `${name} must be at most n, which is ${settings.n} (got ${settings[name]})`
 }
 
 async function carryOut(node: NodeClient, io: CommandIo, { name, action, changes, settings }: Step): Promise<void> {

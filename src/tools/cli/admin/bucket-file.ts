@@ -13,7 +13,7 @@ import { UsageError } from '../../command/exit-status.ts'
 import { unreadableFile } from '../../command/file-errors.ts'
 import { jsonObject, textAt } from '../../command/json-object.ts'
 import { escapeText, quote } from '../../command/text.ts'
-import { type BucketSettings, PRESETS, SETTING_NAMES, SETTINGS } from '../../../core/membership/bucket-settings.ts'
+import { type BucketSettings, PRESETS, SETTINGS, settingsWhere } from '../../../core/membership/bucket-settings.ts'
 import { messageOf } from '../../../errors.ts'
 import { explainMismatch } from '../../../server/http/errors/schema-mismatch.ts'
 import { BucketChangesJson, type BucketChangesShape } from '../../../server/http/openapi/schemas.ts'
@@ -36,7 +36,7 @@ const ENTRY_FIELDS = ['name', 'configured', 'settings']
 
 /** A listing leaves these settings out while they have their defaults, so there an absent one means its default. */
 const OMITTED_IN_LISTINGS: Partial<BucketSettings> = Object.fromEntries(
-  SETTING_NAMES.filter((name) => SETTINGS[name].group !== 'basic').map((name) => [name, SETTINGS[name].default]),
+  settingsWhere(({ group }) => group !== 'basic').map((name) => [name, SETTINGS[name].default]),
 )
 
 /** `path` is `-` for standard input. Throws a UsageError that names the first fault. */

@@ -3,13 +3,12 @@
 import type { Command } from 'commander'
 import {
   type BucketSettings,
-  DEFAULT_BUCKET,
-  DURABILITIES,
   PRESETS,
   SETTING_NAMES,
-  VALUE_PLACES,
+  settingNamed,
+  SETTINGS,
+  settingsWhere,
 } from '../../../core/membership/bucket-settings.ts'
-import { LEVEL_NAMES } from '../../../core/membership/setting-types.ts'
 import { parseBoolean, parseDuration, parseSize, unquote } from '../../../support/config/units.ts'
 import { BUCKET_SETTING_SEPARATORS, namesFor, plainName } from '../../../support/spelling/match.ts'
 import { SYNONYMS } from '../../../support/spelling/synonyms.ts'
@@ -34,16 +33,12 @@ export const MODES_HELP: string = [
   '\nExample: quorate bucket prefs mode=lww ttl=30d',
 ].join('\n')
 
-const SWITCHES: readonly string[] = SETTING_NAMES.filter((name) => typeof DEFAULT_BUCKET[name] === 'boolean')
+const WITH_WORDS = ['choice', 'level', 'flag'].flatMap((kind) => settingsWhere(({ type }) => type.kind === kind))
 const CHOICES = {
   conflict: Object.keys(MODES),
   mode: Object.keys(MODES),
   preset: Object.keys(PRESETS),
-  durability: DURABILITIES,
-  values: VALUE_PLACES,
-  r: LEVEL_NAMES,
-  w: LEVEL_NAMES,
-  ...Object.fromEntries(SWITCHES.map((name) => [name, ['true', 'false']])),
+  ...Object.fromEntries(WITH_WORDS.map((name) => [name, SETTINGS[name].type.words ?? []])),
 }
 
 /** Every `property=value` whose value is one of a few words. */
@@ -89,17 +84,18 @@ export function parseChanges(pairs: readonly string[], io: CommandIo): Record<st
 /** Converts known spellings. Other text is passed on for the node to validate. */
 export function parseProperty(name: string, given: string): unknown {
   const text = unquote(given).toLowerCase()
-  if (SWITCHES.includes(name)) return parseBoolean(text) ?? text
+  const type = settingNamed(name)?.type
+  if (type?.kind === 'flag') return parseBoolean(text) ?? text
   if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)
   const isNone = text === 'none' || text === 'null'
-  if (name === 'maxBytes') {
-    const bytes = parseSize(text)
-    if (isNone || bytes !== null) return bytes
-    throw new UsageError(`maxBytes must be a size such as 512MiB or 4GB, or none (got ${quote(text)})`)
+  if (isNone && type?.accepts(null)) return null
+  if (type?.kind === 'size') {
+    const bytes = isNone ? 0 : parseSize(text)
+    if (bytes !== null) return bytes
+    throw new UsageError(`${name} must be a size such as 512MiB or 4GB, or none (got ${quote(text)})`)
   }
-  if (!name.endsWith('Seconds') && !name.endsWith('Ms')) return text
-  if (isNone) return name === 'ttlSeconds' ? null : 0
-  const ms = parseDuration(text)
-  if (ms !== null) return name.endsWith('Ms') ? ms : ms / 1000
+  if (type?.unitMs === undefined) return text
+  const ms = isNone ? 0 : parseDuration(text)
+  if (ms !== null) return ms / type.unitMs
   throw new UsageError(`${name} must be a duration such as 90s or 7d, or none (got ${quote(text)})`)
 }

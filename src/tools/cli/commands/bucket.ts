@@ -8,10 +8,11 @@ import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
 import {
-  type BucketSettings,
-  DEFAULT_BUCKET,
   placeOfValues,
   PRESETS,
+  SETTINGS,
+  settingsWhere,
+  withDefaults,
 } from '../../../core/membership/bucket-settings.ts'
 import {
   MODES_HELP,
@@ -29,8 +30,6 @@ import type { NodeClient } from '../connection/node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../connection/node-command.ts'
 import { settingsOf, warnAboutBucket } from '../admin/replica-shortage.ts'
 
-const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
-const LISTED_IN_USE = ['values', 'ordered', 'changesSeconds'] as const
 /** These are subcommands in other tools, but would be taken for bucket names here. */
 const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop|clear)$/
 const USAGE =
@@ -170,8 +169,11 @@ async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promi
   if (node.isJson) return printJson(io, Object.fromEntries(body))
   const buckets = objectsAt(body, 'buckets')
   const hasEviction = buckets.some((one) => settingsOf(one).get('eviction') === true)
-  const inUse = LISTED_IN_USE.filter((name) => buckets.some((one) => settingsOf(one).has(name)))
-  const listed = [...LISTED, ...(hasEviction ? ['eviction', 'maxBytes'] : []), ...inUse]
+  const listed = settingsWhere(({ isListed = true }) => isListed).filter((name) =>
+    SETTINGS[name].group === 'cache'
+      ? hasEviction
+      : SETTINGS[name].group === 'basic' || buckets.some((one) => settingsOf(one).has(name)),
+  )
   const rows = buckets.map((one) => {
     const settings = withValues(settingsOf(one))
     return [nameOf(one), ...listed.map((name) => cell(settings.get(name)))]
@@ -202,7 +204,7 @@ function showSettings(node: NodeClient, io: CommandIo, settings: JsonObject): Pr
  * Adds the setting `values` if it is `auto`. A node omits the setting both then and when values cannot move to disk.
  */
 function withValues(settings: JsonObject): JsonObject {
-  const all: BucketSettings = { ...DEFAULT_BUCKET, ...Object.fromEntries(settings) }
+  const all = withDefaults(Object.fromEntries(settings))
   return placeOfValues(all) === 'auto' ? new Map([...settings, ['values', 'auto']]) : settings
 }
 

@@ -6,13 +6,12 @@ import { expectJson } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
 import { jsonObject, textsAt } from '../../command/json-object.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
-import { FIXED_SETTINGS } from '../../../core/membership/bucket-settings.ts'
 import { holdsKeys } from '../bucket-reader.ts'
 import { type Bucket, type BucketEntry, bucketOf, entriesIn, lookUpBucket, type Settings } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
 import type { Warn } from '../environment.ts'
 import { lookUpTarget, policyFor } from '../new-bucket.ts'
-import { changesBetween, type SettingChange, textOf } from '../setting-changes.ts'
+import { changesBetween, isFixed, type SettingChange, textOf } from '../setting-changes.ts'
 import { sharesTarget, type RestoreOptions } from './options.ts'
 
 /** A bucket that a restore writes to. */
@@ -29,8 +28,6 @@ export interface Target {
   readonly isNew: boolean
   readonly changes: readonly SettingChange[]
 }
-
-const FIXED: readonly string[] = FIXED_SETTINGS
 
 /** Decides which settings each bucket gets, and changes nothing. Throws if a bucket cannot take the backup's keys. */
 export async function planTargets(
@@ -98,7 +95,7 @@ async function decide(
   options: RestoreOptions,
 ): Promise<Decision> {
   const differing = changesBetween(current.settings, settings)
-  const fixed = differing.filter(({ setting }) => FIXED.includes(setting))
+  const fixed = differing.filter(isFixed)
   const describe = (changes: readonly SettingChange[], state = 'exists with'): string => {
     const each = changes.map(
       ({ setting, from, to }) => `${setting}=${JSON.stringify(from)} (the backup has ${JSON.stringify(to)})`,
