@@ -77,7 +77,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'fast-path-ignores-disagreement',
     guarantee: 'G9',
     edits: [
-      edit('dynamo/coordinator/read/fast-read.ts', '!reply.same && !sameVersions(theirs, held)', 'false'),
+      edit('dynamo/coordinator/read/fast-read.ts', '!reply.same && !sameVersions(theirs, agreed)', 'false'),
       edit('dynamo/coordinator/read/fast-read.ts', 'sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'true'),
     ],
   },

@@ -1,7 +1,11 @@
-// The fast path of a read, which costs one small object for each key. It reads the local copy and asks as many other
-// primaries as the quorum needs. It succeeds if they all hold the same versions, none has expired, and the cluster has
-// not changed. `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
-// Otherwise it hands over to the full round, which adopts the requests already sent (`round-after-fast-read.ts`).
+// The fast path of a read. A full round (`read-round.ts`) can merge replicas that differ, replace those that fail, and
+// repair them afterwards. For that it needs a tally, several other objects and a promise for each key, which is much of
+// the cost of a small read. Yet nearly every read finds that the replicas agree, and needs none of it.
+//
+// So a read first only counts equal answers. It reads the local copy, and asks as many other primaries as the quorum
+// needs. If they all hold the same versions, none has expired, and the cluster has not changed, `ReadRules.conclude`
+// builds the outcome from those versions. At any other event the read hands over to a full round, which adopts the
+// requests already sent (`round-after-fast-read.ts`).
 //
 // Invariant: the fast path reaches only the result that the full round would reach from the same answers.
 
@@ -18,24 +22,27 @@ import { type Call, sizeOf } from '../calls.ts'
 import type { Item } from '../../../core/receiver.ts'
 import type { EarlyHedges } from '../replicas/early-hedges.ts'
 import type { FanOut, Timed } from '../replicas/fan-out.ts'
-import { FastReadRequest } from './fast-read-request.ts'
+import { AdoptableRequests } from './adoptable-requests.ts'
 import { type KeyPlan, keyNameIn } from '../plan.ts'
 import { afterFastAnswer, type FastReadState } from './read-decisions.ts'
 import { asksAll, catchingUpFor, distantAmong, lastResorts, rotated, slowLast, without } from './read-targets.ts'
 import type { ReadingDeps } from './quorum-read.ts'
 import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './round-after-fast-read.ts'
-import type { Answered, Expectation, ReadAnswer } from '../replicas/replica-answers.ts'
+import type { Answered, Expectation, ReadAnswer, ReplicaRead } from '../replicas/replica-answers.ts'
 
 export interface ReadRules {
   /** The number of replicas that must agree. */
   readonly quorum: number
   /** Whether the replicas are read as the acceptors of an atomic bucket, so that only their votes count. */
   readonly isPaxosRead: boolean
-  /** Finishes from the agreed state, or returns false if a full round is needed. `latestMs` is the latest clock. */
-  conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
+  /**
+   * Answers the item at this index of the call from the agreed state, or returns false if a full round is needed.
+   * `latestMs` is the time of the most advanced clock among this node and the replicas that have answered.
+   */
+  conclude(itemIndex: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
   /** Continues the read in a full round, which adopts its requests. */
-  continueInRound(at: number, sent: SentReads): void
+  continueInRound(itemIndex: number, sent: SentReads): void
 }
 
 /** What the fast path needs of a call. */
@@ -44,19 +51,19 @@ interface ReadCall extends Pick<Call, 'items'> {
 }
 
 /**
- * State shared by the reads of one call. A call has an item for each key that it reads, and `at` is an item's index.
- * `plan` is the plan of an arbitrary one of those keys.
+ * What the reads of one call share. A call has an item for each key that it reads. `plan` is that of any one of those
+ * keys, so only what holds for the whole call may be taken from it.
  */
 export class ReadFastPath {
   readonly deps: ReadingDeps
   readonly batch: RequestBatch
   readonly plan: KeyPlan
   readonly rules: ReadRules
-  /** How many replicas each read asks. */
-  readonly width: number
+  /** The quorum, or all N primaries for the share of reads that looks for stale replicas. */
+  readonly replicasToAsk: number
   /** Whether key states must include `seen`. Contexts, read repair and the digest of an unbatched read need it. */
   readonly withSeen: boolean
-  readonly #local: Reader | null
+  readonly #readLocalCopy: Reader | null
   readonly #catchingUp: ReadonlySet<string>
 
   constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: ReadCall, rules: ReadRules) {
@@ -66,12 +73,12 @@ export class ReadFastPath {
     this.plan = plan
     this.rules = rules
     this.#catchingUp = catchingUpFor(deps.replicas, quorum, plan.n)
-    this.width = !isPaxosRead && asksAll(deps, plan) ? plan.n : quorum
-    const mayRepair = this.width > quorum
+    this.replicasToAsk = !isPaxosRead && asksAll(deps, plan) ? plan.n : quorum
+    const mayRepair = this.replicasToAsk > quorum
     const isSingleKeyCall = sizeOf(call) === 1
     const needsContext = call.options.ignoresContext !== true
     this.withSeen = !isPaxosRead && (mayRepair || isSingleKeyCall || needsContext)
-    this.#local = deps.replicas.localReader(plan.name.bucket, {
+    this.#readLocalCopy = deps.replicas.localReader(plan.name.bucket, {
       isPaxosRead,
       withSeen: this.withSeen,
       copies: true,
@@ -80,103 +87,116 @@ export class ReadFastPath {
   }
 
   /** Starts the read of one item. Returns false, having done nothing, if it needs a full round anyway. */
-  tryStart({ key }: Item, at: number): boolean {
+  tryStart({ key }: Item, itemIndex: number): boolean {
     const { ring, self, options } = this.plan
     const name = keyNameIn(this.plan, key)
     const { readers, others } = ring.quorumsOf(name.partition)
-    if (others !== null || this.#local === null) return false
-    const order = options.spread ? rotated(readers, self, this.deps.random.next()) : readers
-    const targets = without(order, lastResorts(this.deps.replicas, self, readers, this.rules.quorum, this.#catchingUp))
-    const own = targets.includes(self) ? this.#local(name, null) : null
-    invariant(own !== 'as-expected', 'a replica answers "as expected" only to a read that expects a version')
+    // A partition that is moving has `others`, a second set of primaries.
+    if (others !== null || this.#readLocalCopy === null) return false
+    const inOrder = options.spread ? rotated(readers, self, this.deps.random.next()) : readers
+    const avoided = lastResorts(this.deps.replicas, self, readers, this.rules.quorum, this.#catchingUp)
+    const askable = without(inOrder, avoided)
+    const localCopy = askable.includes(self) ? this.#readLocalCopy(name, null) : null
+    invariant(localCopy !== 'as-expected', 'a replica answers "as expected" only to a read that expects a version')
     // The local copy cannot answer at once, for example because it is not durable yet.
-    if (own === 'needs-full-read') return false
+    if (localCopy === 'needs-full-read') return false
     const fanOut = this.deps.fanOuts.get(this.plan.deadlineAt, this.batch.startedAt)
-    fanOut.run(new FastRead(this, name, targets, at, own))
+    fanOut.run(new FastRead(this, name, askable, itemIndex, localCopy))
     return true
   }
 }
 
-/** The read of one key. It counts equal answers until they are a quorum, and hands over at any other event. */
-class FastRead extends FastReadRequest implements Timed {
+/**
+ * The read of one key. It counts equal answers until they are a quorum, and hands over at any other event.
+ *
+ * It is also its own request to all primaries: the queue entry, the `payload` and the expectation. A round makes an
+ * object for each of those, but every further object that awaits a reply costs a cache miss.
+ */
+class FastRead extends AdoptableRequests<ReadAnswer> implements Timed, ReplicaRead, Expectation {
   readonly name: KeyName
-  /** What the replicas that have answered hold. `expectState` sets it to the local copy. */
+  /** What the replicas that have answered agree on, beginning with the local copy. */
   keyState: KeyState | null = null
-  /**
-   * `digest` and `expect` tell a peer which versions this node has, so that it need not send equal ones. The base class
-   * sets and sends them, and calls `onReply` with each reply.
-   */
   digest: string | null = null
+  /** This read, once it has the local copy. A peer with the same versions then answers `same`, without a value. */
   expect: Expectation | null = null
   readonly #fastPath: ReadFastPath
-  /** The index of this read's item in the call. */
-  readonly #at: number
+  readonly #itemIndex: number
   /** The local copy, if its values have to be loaded from disk. */
-  readonly #loading: LoadingRead | null = null
+  readonly #loadingCopy: LoadingRead | null = null
   #state: FastReadState = 'open'
   /** Null unless the read has begun and is open. */
   #fanOut: FanOut | null = null
   /** How many replicas, including the local one, are known to hold `keyState`. */
-  #agreeing = 0
+  #agreeingCount = 0
+  /** The most advanced hybrid time in their answers. */
   #latestTime = 0
 
-  /** `primaries` are those that the read may ask. `own` is the local copy, or null if this node is not among them. */
+  /** `primaries` are those that the read may ask. `localCopy` is null if this node is not among them. */
   constructor(
     fastPath: ReadFastPath,
     name: KeyName,
     primaries: readonly string[],
-    at: number,
-    own: LocalRead | LoadingRead | null,
+    itemIndex: number,
+    localCopy: LocalRead | LoadingRead | null,
   ) {
     super(primaries)
     this.name = name
-    this.#at = at
+    this.#itemIndex = itemIndex
     this.#fastPath = fastPath
-    if (own instanceof Promise) this.#loading = own
-    else if (own !== null) this.#useLocalCopy(own)
+    if (localCopy instanceof Promise) this.#loadingCopy = localCopy
+    else if (localCopy !== null) this.#useLocalCopy(localCopy)
   }
 
-  protected get plan(): KeyPlan {
-    return this.#fastPath.plan
+  get payload(): ReplicaRead {
+    return this
+  }
+
+  get deadlineAt(): number {
+    return this.#fastPath.plan.deadlineAt
+  }
+
+  get trace(): string | null {
+    return this.#fastPath.plan.options.trace ?? null
   }
 
   begin(fanOut: FanOut): void {
     this.#fanOut = fanOut
-    if (this.#loading === null) this.#askOthers()
-    else this.#askOthersAfter(this.#loading)
+    if (this.#loadingCopy === null) this.#askOthers()
+    else this.#askOthersAfter(this.#loadingCopy)
   }
 
   #useLocalCopy({ keyState }: LocalRead): void {
-    this.expectState(keyState)
-    this.#agreeing = 1
+    this.keyState = keyState
+    this.expect = this
+    this.#agreeingCount = 1
   }
 
   #askOthersAfter(loading: LoadingRead): void {
-    void loading.then((own) => {
+    void loading.then((localCopy) => {
       if (this.#state !== 'open') return
-      if (own === 'needs-full-read') return this.#handOver()
-      this.#useLocalCopy(own)
+      if (localCopy === 'needs-full-read') return this.#handOver()
+      this.#useLocalCopy(localCopy)
       this.#askOthers()
     })
   }
 
   #askOthers(): void {
-    const { deps, width, rules, plan } = this.#fastPath
+    const { deps, replicasToAsk, rules, plan } = this.#fastPath
     // Reads that start together prefer the same peer, so that they share one message.
     const preferred = rules.quorum === 1 || plan.options.spread ? undefined : deps.replicas.preferredReader
     const { slow } = deps.replicas
     const distant = distantAmong(deps.replicas, plan, this.primaries, rules.quorum)
-    let asked = this.#agreeing
+    let askedCount = this.#agreeingCount
     const asksPreferred =
       preferred !== undefined && this.primaries.includes(preferred) && !slow.has(preferred) && !distant.has(preferred)
-    if (asked < width && asksPreferred && this.#tryAsk(preferred)) asked++
+    if (askedCount < replicasToAsk && asksPreferred && this.#tryAsk(preferred)) askedCount++
     for (const member of slowLast(slowLast(this.primaries, distant), slow)) {
-      if (asked >= width) break
+      if (askedCount >= replicasToAsk) break
       if (member === plan.self || this.hasAsked(member)) continue
-      if (this.#tryAsk(member)) asked++
+      if (this.#tryAsk(member)) askedCount++
     }
-    if (asked < rules.quorum) this.#handOver()
-    else if (this.#agreeing >= rules.quorum) this.#conclude()
+    if (askedCount < rules.quorum) this.#handOver()
+    else if (this.#agreeingCount >= rules.quorum) this.#conclude()
   }
 
   #tryAsk(member: string): boolean {
@@ -189,30 +209,30 @@ class FastRead extends FastReadRequest implements Timed {
   protected onReply(reply: ReadAnswer, member: string): void {
     if (reply.type !== 'answered') return this.#handOver()
     const { deps, plan } = this.#fastPath
-    const held = this.keyState ?? EMPTY_KEY_STATE
+    const agreed = this.keyState ?? EMPTY_KEY_STATE
     switch (afterFastAnswer(this.#state, reply)) {
       case 'compare':
-        if (!this.#mergeIfEqual(reply, held)) return this.#handOver()
+        if (!this.#mergeIfEqual(reply, agreed)) return this.#handOver()
         return this.#count(reply)
       case 'hand-over':
         return this.#handOver()
       case 'repair-if-behind':
-        return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, held)
+        return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, agreed)
       case 'ignore':
     }
   }
 
   #count(reply: Answered): void {
     if (reply.time > this.#latestTime) this.#latestTime = reply.time
-    this.#agreeing++
-    if (this.#agreeing >= this.#fastPath.rules.quorum) this.#conclude()
+    this.#agreeingCount++
+    if (this.#agreeingCount >= this.#fastPath.rules.quorum) this.#conclude()
   }
 
-  /** Returns whether the replica has the same versions as those that answered before it, which are `held`. */
-  #mergeIfEqual(reply: Answered, held: KeyState): boolean {
+  /** Returns whether the replica has the same versions as those that answered before it, which are `agreed`. */
+  #mergeIfEqual(reply: Answered, agreed: KeyState): boolean {
     const { plan, withSeen } = this.#fastPath
     const theirs = reply.keyState ?? EMPTY_KEY_STATE
-    const isFirst = this.#agreeing === 0
+    const isFirst = this.#agreeingCount === 0
     // The first answer is adopted as it is, unless it has token tombstones, which only a merge applies.
     if (isFirst && theirs.tokenTombstones.length === 0) {
       this.keyState = theirs
@@ -220,12 +240,12 @@ class FastRead extends FastReadRequest implements Timed {
     }
 
     // A later answer must have the same versions. With `same`, the replica has compared them itself.
-    if (!isFirst && !reply.same && !sameVersions(theirs, held)) return false
+    if (!isFirst && !reply.same && !sameVersions(theirs, agreed)) return false
 
     // Equal versions can come with a different `seen`, which the merge adds.
     const sentState = reply.same ? null : reply.keyState
     if (sentState && (withSeen || isFirst))
-      this.keyState = mergeKeyStates(held, sentState, policyOf(plan.settings).rule)
+      this.keyState = mergeKeyStates(agreed, sentState, policyOf(plan.settings).rule)
     // A token tombstone may have dropped a version in that merge.
     return sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)
   }
@@ -237,7 +257,7 @@ class FastRead extends FastReadRequest implements Timed {
     const keyState = this.keyState ?? EMPTY_KEY_STATE
     const nowMs = keyState.versions.some(mayExpire) ? msFromHybrid(deps.hybrid.read(deps.clock.now())) : batch.wallMs
     const latestMs = Math.max(nowMs, msFromHybrid(this.#latestTime))
-    if (!rules.conclude(this.#at, keyState, nowMs, latestMs)) return this.#handOver()
+    if (!rules.conclude(this.#itemIndex, keyState, nowMs, latestMs)) return this.#handOver()
     this.#end('concluded')
   }
 
@@ -247,13 +267,12 @@ class FastRead extends FastReadRequest implements Timed {
 
   onSilence(hedges: EarlyHedges): void {
     if (this.#state !== 'open') return
-    const { ring, self } = this.plan
+    const { ring, self } = this.#fastPath.plan
     const primaries = ring.quorumsOf(this.name.partition).readers
     const isStuck = primaries.some((member) => this.hasAsked(member) && hedges.silent.has(member))
-    const isLeft = (member: string): boolean =>
+    const isUnasked = (member: string): boolean =>
       member === self ? !this.primaries.includes(self) : !this.hasAsked(member) && hedges.isResponsive(member)
-    const hasOther = primaries.some(isLeft)
-    if (!isStuck || !hasOther) return
+    if (!isStuck || !primaries.some(isUnasked)) return
     // A Paxos read sends new requests, so it counts as a hedge here. Any other read continues in a round that adopts
     // the requests and counts its own hedge.
     if (!this.#fastPath.rules.isPaxosRead || hedges.tryHedge()) this.#handOver()
@@ -262,7 +281,7 @@ class FastRead extends FastReadRequest implements Timed {
   #handOver(): void {
     if (this.#state !== 'open') return
     this.#end('handed-over')
-    this.#fastPath.rules.continueInRound(this.#at, this)
+    this.#fastPath.rules.continueInRound(this.#itemIndex, this)
   }
 
   #end(state: 'concluded' | 'handed-over'): void {

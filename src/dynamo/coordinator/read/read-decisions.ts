@@ -1,14 +1,14 @@
 // The decisions of a read, as pure functions that return its next action (after riak_kv's get_core). They send nothing
 // and read no clock. The actions are strings, so that a decision allocates nothing for its result.
 //
-// The sections follow a read: the fast path, a round, and what becomes of the round's result.
+// The sections follow a read: the fast path, a round, and what becomes of the round's result. Old hints come last.
 
-import type { Dot } from '../../../core/causality/dot.ts'
+import { type Dot, sameDot } from '../../../core/causality/dot.ts'
 import type { DotSet } from '../../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
+import { holds } from '../../../core/causality/key-state.ts'
 import { strictPrimariesNeeded } from '../../../core/quorum/guarantee.ts'
 import type { ReadVerdict } from '../../../core/quorum/read-tally.ts'
-import { hasOldHint, hasVersionOnlyInHints, isOldHint, mayHintUndoContext } from './old-hints.ts'
 import type { KeyPlan } from '../plan.ts'
 import type { ReadRoundResult, WrittenBack } from './read-result.ts'
 import type { Answered } from '../replicas/replica-answers.ts'
@@ -89,7 +89,7 @@ export function chooseWriteBack(
   if (agreeing >= needed) return 'in-background'
   // Only the primaries that answered are written to, so they must be enough.
   if (answered >= needed && allowsStrict(plan, merged)) return 'wait-for-strict'
-  // Such a version may have been superseded long ago, in which case a primary refuses it (`old-hints.ts`).
+  // Such a version may have been superseded long ago, in which case a primary refuses it (see the last section).
   if (hasVersionOnlyInHints(merged)) return 'wait-to-check-hint'
   return 'in-background'
 }
@@ -155,4 +155,39 @@ function hasDisputedExpiry({ keyState, knownTime, latestTime }: ReadRoundResult,
     if (hasExpiredHere ? !hasExpiredAtAll : hasExpiredAtSome) return true
   }
   return false
+}
+
+// ── old hints ────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+// A hint can wait on a fallback for hours, so a sloppy read may find a version in it that was superseded long ago. The
+// merge cannot always tell, because the successor may have been purged. Only a primary's partition clock can, and that
+// primary then refuses the version when the read writes it back.
+
+/** Whether no primary that answered holds `dot`, which names a version of the merged key state. */
+function isOnlyInHints({ primaries }: ReadRoundResult, dot: Dot): boolean {
+  return !primaries.some(({ answer }) => answer.keyState !== null && holds(answer.keyState.versions, dot))
+}
+
+function hasVersionOnlyInHints(result: ReadRoundResult): boolean {
+  return result.keyState.versions.some(({ dot }) => isOnlyInHints(result, dot))
+}
+
+/** Whether only hints hold the version `dot`, and a primary has `refused` it as superseded during this read. */
+function isOldHint(result: ReadRoundResult, refused: readonly Dot[], dot: Dot): boolean {
+  return refused.some((one) => sameDot(one, dot)) && isOnlyInHints(result, dot)
+}
+
+function hasOldHint(result: ReadRoundResult, refused: readonly Dot[]): boolean {
+  return refused.length > 0 && result.keyState.versions.some(({ dot }) => isOldHint(result, refused, dot))
+}
+
+/**
+ * Whether a hinted version may be older than the client's context. A primary may know a write of the client's context
+ * only from its partition clock, as after a DELETE was purged. Until a primary has accepted the write-back, a hinted
+ * version may then be one that this write superseded.
+ */
+function mayHintUndoContext(result: ReadRoundResult, mustInclude: DotSet | null): boolean {
+  const { seen } = result.keyState
+  if (mustInclude === null || result.primaries.length === 0 || mustInclude.subtract(seen).open().isEmpty) return false
+  return hasVersionOnlyInHints(result)
 }

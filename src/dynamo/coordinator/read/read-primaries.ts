@@ -7,6 +7,7 @@
 import type { HybridTime } from '../../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../../core/causality/key-state.ts'
 import type { KeyPlan } from '../plan.ts'
+import { labelOf } from '../replicas/forwarding.ts'
 import { type QuorumCall, quorumCall } from '../replicas/quorum-call.ts'
 import type { ReadingDeps } from './quorum-read.ts'
 import type { Answered, ReadAnswer } from '../replicas/replica-answers.ts'
@@ -79,6 +80,6 @@ function isComplete(answer: ReadAnswer): answer is Answered {
 
 function describe(answer: ReadAnswer | undefined): string {
   if (answer === undefined) return 'in-flight'
-  if (answer.type === 'refused') return `refused:${answer.reason}`
-  return answer.type === 'answered' && answer.bootstrapping ? 'filling' : answer.type
+  if (answer.type !== 'answered') return labelOf(answer)
+  return answer.bootstrapping ? 'filling' : 'answered'
 }

@@ -27,6 +27,7 @@ import { invariant } from '../../../errors.ts'
 import type { RefusalReason } from '../../../support/protocol/messages.ts'
 import type { Explanation } from '../explanation.ts'
 import { QuorumRound } from '../replicas/fan-out.ts'
+import { labelOf } from '../replicas/forwarding.ts'
 import { type RoundState, whileInFlight } from './read-decisions.ts'
 import type { PrimaryAnswer, ReadRoundResult } from './read-result.ts'
 import { type Answered, type Expectation, NOTHING_MISSING, type ReadAnswer } from '../replicas/replica-answers.ts'
@@ -411,8 +412,7 @@ function standsInFor(role: ReadRole): string | null {
 }
 
 function explain(answer: ReadAnswer): string {
-  if (answer.type === 'refused') return `refused:${answer.reason}`
-  if (answer.type !== 'answered') return answer.type
+  if (answer.type !== 'answered') return labelOf(answer)
   if (answer.bootstrapping) return 'filling'
   if (answer.keyState === null) return 'empty'
   return answer.same ? 'same' : 'answered'
