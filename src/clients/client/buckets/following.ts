@@ -3,9 +3,8 @@
 
 import { onAbort } from '../abort.ts'
 import { checkName, invalid, millisecondsOf, shown, shownKey } from '../arguments.ts'
-import { HiddenRecords } from './hidden-records.ts'
 import { feedRequest, jsonReplyOf } from '../transport/http.ts'
-import { itemsOf, type ListedPage } from './listing.ts'
+import { HiddenRecords, itemsOf, type ListedPage } from './listing.ts'
 import { poll, type Poll, pollKey, type PollOptions } from '../keys/long-poll.ts'
 import { isRecord, malformed, type Success } from '../operations.ts'
 import { withoutLowerQuorum } from '../session/advice.ts'

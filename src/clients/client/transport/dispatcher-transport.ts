@@ -8,7 +8,6 @@
 // nothing about the first attempt, and the repetition lacks the `Quorate-Retry-Age` that keeps an atomic write from being
 // applied twice. So a write is aborted at its second start and fails as `unknown`, and the client's own retries go on.
 
-import { type ConnectionWatcher, watchConnections } from './dispatcher-connections.ts'
 import { explainDispatchError } from './dispatcher-failures.ts'
 import { expectStream } from './dispatcher-streams.ts'
 import { type HttpRequest, type HttpResponse, prefixOf } from './http.ts'
@@ -22,7 +21,7 @@ import type { Dispatcher } from '../api/types.ts'
  */
 const PRESUMED_OPEN_MS = 1000
 
-export class DispatcherTransport extends Transport implements ConnectionWatcher {
+export class DispatcherTransport extends Transport {
   readonly origin: string
   readonly #dispatcher: Dispatcher
   readonly #prefix: string
@@ -53,6 +52,7 @@ export class DispatcherTransport extends Transport implements ConnectionWatcher 
     return this.#running > 0 || clock.now() - this.#answeredAt < PRESUMED_OPEN_MS
   }
 
+  /** `connection` identifies the connection until it is closed. */
   connected(connection: unknown): void {
     this.#onConnect()
     this.#connections ??= new Set()
@@ -221,4 +221,56 @@ function headersOf(raw: readonly (Buffer | string)[]): HttpResponse['headers'] {
     headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`)
   }
   return Object.fromEntries(headers)
+}
+
+/** The last of `targets` is the undici `Client` that has the connection. */
+type Listener = (origin: URL | string, targets?: readonly unknown[]) => void
+
+interface Emitter {
+  on(event: string, listener: Listener): unknown
+  off(event: string, listener: Listener): unknown
+}
+
+interface Subscription {
+  readonly watchers: Set<DispatcherTransport>
+  readonly end: () => void
+}
+
+/** All transports of all clients share one pair of listeners on a dispatcher, because Node warns about more than ten. */
+const subscriptions = new WeakMap<Emitter, Subscription>()
+
+/** Reports the dispatcher's connections to `watcher`. Returns a function that stops that; the last removes the listeners. */
+function watchConnections(dispatcher: Dispatcher, watcher: DispatcherTransport): () => void {
+  if (!isEmitter(dispatcher)) return () => {}
+  const { watchers, end } = subscriptions.get(dispatcher) ?? subscribe(dispatcher)
+  watchers.add(watcher)
+  return () => {
+    if (watchers.delete(watcher) && watchers.size === 0) end()
+  }
+}
+
+function subscribe(emitter: Emitter): Subscription {
+  const watchers = new Set<DispatcherTransport>()
+  const listenerFor =
+    (event: 'connected' | 'disconnected'): Listener =>
+    (url, targets) => {
+      const origin = URL.parse(String(url))?.origin
+      for (const watcher of watchers) if (watcher.origin === origin) watcher[event](targets?.at(-1))
+    }
+  const onConnect = listenerFor('connected')
+  const onDisconnect = listenerFor('disconnected')
+  emitter.on('connect', onConnect)
+  emitter.on('disconnect', onDisconnect)
+  const end = (): void => {
+    emitter.off('connect', onConnect)
+    emitter.off('disconnect', onDisconnect)
+    subscriptions.delete(emitter)
+  }
+  const subscription = { watchers, end }
+  subscriptions.set(emitter, subscription)
+  return subscription
+}
+
+function isEmitter(dispatcher: Dispatcher): dispatcher is Dispatcher & Emitter {
+  return 'on' in dispatcher && 'off' in dispatcher
 }
