@@ -160,7 +160,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   },
   resp: {
     values: ['service', 'core', 'message-pack', 'binary-keys', 'semaphore', 'sliced-writes'],
-    types: ['node', 'key-commands', 'coordinator', 'telemetry'],
+    types: ['node', 'key-commands', 'coordinator', 'telemetry', 'schemas'],
     packages: ['msgpackr', 'wasmoon-lua5.1'],
   },
   io: { values: ['ports', 'semaphore'] },
@@ -182,7 +182,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     values: ['client', 'service', 'node', 'coordinator', 'replica', 'storage', 'link', 'telemetry', ...LOWER],
     types: ['atomic', 'key-commands'],
   },
-  command: { values: ['client', 'io'], packages: ['undici'] },
+  command: { values: ['client', 'io'], types: ['schemas', 'http'], packages: ['undici'] },
   transfer: {
     values: [
       'command',
@@ -196,6 +196,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
       'prefix-scope',
       'binary-keys',
     ],
+    types: ['schemas'],
     packages: ['csv-parse', '@exodus/bytes'],
   },
   cli: {
@@ -215,5 +216,6 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
       'core',
       'duration',
     ],
+    types: ['schemas'],
   },
 }

@@ -4,6 +4,6 @@
  * The caller lists the names, so renaming an internal property causes a compile error instead of changing the public
  * document.
  */
-export function pick<Source>(source: Source, ...names: readonly (keyof Source & string)[]): Record<string, unknown> {
-  return Object.fromEntries(names.map((name) => [name, source[name]]))
+export function pick<Source, Name extends keyof Source>(source: Source, ...names: readonly Name[]): Pick<Source, Name> {
+  return Object.fromEntries(names.map((name) => [name, source[name]])) as Pick<Source, Name>
 }

@@ -1,5 +1,6 @@
-// The schemas of the status responses. They make up the OpenAPI document, and the node, its metrics and the console take
-// their types from them. They are not used for validation or serialization. Clients must tolerate additional fields.
+// The schemas of the status responses. They make up the OpenAPI document, and the node, its metrics, the console and the
+// commands take their types from them. They are not used for validation or serialization. Clients must tolerate
+// additional fields. A field that the last release does not send is `optional`, because the commands also ask its nodes.
 //
 // Some public names differ from the terms in the code: `homes` are primary replicas, `filling` is bootstrapping,
 // `gathering` and `switching` are the streaming and cutover steps, `comparisons` are anti-entropy syncs, and
@@ -285,6 +286,20 @@ export const StatsJson = Type.Object(
   },
 )
 
+/** The fields of `/v1/stats` that Quorate itself reads. They may change, so the API does not describe them. */
+export interface NodeStats {
+  readonly [area: string]: unknown
+  readonly storage: {
+    readonly bytes: number
+    readonly memory: Counts<'bytesMax' | 'residentBytes' | 'dataBytes'>
+    readonly values: ValueStats
+  }
+  readonly buckets: readonly { readonly name: string; readonly evicted?: number }[]
+}
+export type ValueStats = Counts<'onDisk' | 'liveBytes' | 'deadBytes' | 'unreadable' | 'damagedFiles'> &
+  Counts<'scrubbedBytes' | 'repaired' | 'scrubsRequested' | 'scrubsFinished'>
+type Counts<Name extends string> = Readonly<Record<Name, number>>
+
 export const HealthJson = Type.Object({
   status: Type.Literal('alive'),
   node: text(),
@@ -480,6 +495,8 @@ export type Overview = Shape<typeof OverviewJson>
 export type MemberReport = Overview['reports'][number]
 export type ClusterEvent = Overview['events'][number]
 export type HotKeyReport = Shape<typeof HotKeysJson>
+export type Health = Shape<typeof HealthJson>
+export type Readiness = Shape<typeof ReadyJson>
 export type Identity = Shape<typeof WhoamiJson>
 export type DevRepairStatus = Shape<typeof DevRepairJson>
 export type ReplicaCopy = Shape<typeof ReplicaCopyJson>

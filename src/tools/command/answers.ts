@@ -12,8 +12,9 @@ import { shellWord } from '../../support/shell-word.ts'
 import type { NodeResponse, Receipt } from '../../clients/client/api/types.ts'
 import { parseReceipt } from '../../clients/client/requests/single-request.ts'
 import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from '../../clients/client/errors/wrong-port.ts'
+import { BODY, type BodyCheck, type Problem } from './bodies.ts'
 import { CommandError, EXIT } from './exit-status.ts'
-import { textAt, jsonObject, objectsAt, parseJson, type JsonObject } from './json-object.ts'
+import { jsonObject, parseJson, textAt } from './json-object.ts'
 import { escapeText, quote } from './text.ts'
 import { CHECK_URL } from './wrong-endpoint.ts'
 
@@ -47,14 +48,23 @@ export function jsonBody(answer: Answer): unknown {
   return parseJson(answer.body.toString()) ?? null
 }
 
-/**
- * Returns the JSON object of a successful response. `field` is a property that a node always sends, to detect other
- * servers.
- */
-export function expectJson(answer: Answer, field: string, json = false): JsonObject {
-  const body = jsonObject(jsonBody(answer))
-  if (answer.status !== 200 || !body.has(field)) throw failure(answer, json)
+/** Returns the body of a successful response, or null if the request failed or another server answered. */
+export function bodyIn<Body>(answer: Answer, isExpected: BodyCheck<Body>): Body | null {
+  const body = jsonBody(answer)
+  return answer.status === 200 && isExpected(body) ? body : null
+}
+
+/** The same, but it throws instead of returning null. */
+export function expectJson<Body>(answer: Answer, isExpected: BodyCheck<Body>, json = false): Body {
+  const body = bodyIn(answer, isExpected)
+  if (body === null) throw failure(answer, json)
   return body
+}
+
+/** Null unless the response is a node's error. */
+export function problemIn(answer: Answer): Problem | null {
+  const body = answer.status === 200 ? null : jsonBody(answer)
+  return BODY.problem(body) && isFromNode(answer) ? body : null
 }
 
 /** Throws unless a node carried out the request on a key. */
@@ -67,16 +77,10 @@ export function expectSuccess(answer: Answer, json = false): void {
  * command has options for a lower quorum.
  */
 export function failure(answer: Answer, json = false, takesQuorums = true): CommandError {
-  const body = jsonBody(answer)
-  const problem = jsonObject(body)
-  const code = textAt(problem, 'code')
-  if (code === null || !isFromNode(answer)) return new CommandError(foreignAnswer(answer))
-  return new CommandError(
-    describe(answer, problem, code, takesQuorums),
-    exitStatus(answer.status, code),
-    json ? body : undefined,
-    code,
-  )
+  const problem = problemIn(answer)
+  if (problem === null) return new CommandError(foreignAnswer(answer))
+  const status = exitStatus(answer.status, problem.code)
+  return new CommandError(describe(answer, problem, takesQuorums), status, json ? problem : undefined, problem.code)
 }
 
 function exitStatus(status: number, code: string): number {
@@ -86,21 +90,16 @@ function exitStatus(status: number, code: string): number {
   return status === 400 || code === 'key-too-long' ? EXIT.usage : EXIT.failed
 }
 
-function describe(answer: Answer, problem: JsonObject, code: string, takesQuorums: boolean): string {
-  const title = textAt(problem, 'title') ?? code
+function describe(answer: Answer, problem: Problem, takesQuorums: boolean): string {
+  const { title, code, replicas = [], outcome } = problem
   const lines = [`${title} (${answer.status} ${code})`]
-  const given = textAt(problem, 'detail')
-  const detail = given === null || takesQuorums ? given : withoutLowerQuorum(given)
-  if (detail !== null && detail !== title) lines.push(`  ${detail}`)
-  for (const replica of objectsAt(problem, 'replicas')) {
-    lines.push(`  ${textAt(replica, 'node') ?? '?'}: ${textAt(replica, 'answer') ?? '?'}`)
-  }
+  const detail = takesQuorums ? problem.detail : withoutLowerQuorum(problem.detail)
+  if (detail !== title) lines.push(`  ${detail}`)
+  for (const replica of replicas) lines.push(`  ${replica.node}: ${replica.answer}`)
   if (code === 'unauthenticated')
     lines.push('  the command line takes the token from --token or QUORATE_TOKEN, or else QUORATE_TOKEN_FILE')
-  if (detail !== null && /\bQuorate-[RW]:/.test(detail))
-    lines.push('  on the command line, Quorate-R is -r and Quorate-W is -w')
+  if (/\bQuorate-[RW]:/.test(detail)) lines.push('  on the command line, Quorate-R is -r and Quorate-W is -w')
   if (code === 'tls-required') lines.push(`  use --url ${shellWord(answer.origin.replace('http:', 'https:'))}`)
-  const outcome = textAt(problem, 'outcome')
   if (outcome === 'unknown' && code !== 'members-unreachable')
     lines.push(
       '  the write may or may not appear later; if the command takes --idempotency-key, retry with the same one',
@@ -116,7 +115,7 @@ export function receiptOf(answer: Answer): Receipt | null {
 /** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */
 export function isFromNode(answer: Answer): boolean {
   if ([...answer.headers.keys()].some((name) => name.startsWith('quorate-'))) return true
-  return textAt(jsonObject(parseJson(answer.body.toString())), 'type')?.startsWith(PROBLEM_TYPE_PREFIX) === true
+  return textAt(jsonObject(jsonBody(answer)), 'type')?.startsWith(PROBLEM_TYPE_PREFIX) === true
 }
 
 /** Whether the status is one by which a gateway reports that a node is down. Some forward proxies use 500 for that. */

@@ -1,4 +1,4 @@
-// Accessors for a node's JSON that do not trust its shape. A property of the wrong type reads as absent.
+// Accessors for JSON whose shape cannot be trusted, such as a user's file. A property of the wrong type reads as absent.
 
 export type JsonObject = ReadonlyMap<string, unknown>
 

@@ -11,10 +11,10 @@ import { promisify } from 'node:util'
 import { crc32, gzip } from 'node:zlib'
 import { open } from '../../server/io/open-file.ts'
 import { UsageError } from '../command/exit-status.ts'
-import { flagAt, jsonObject, numberAt, parseJson, textAt } from '../command/json-object.ts'
+import { flagAt, jsonObject, numberAt, objectsAt, parseJson, textAt } from '../command/json-object.ts'
 import { quote } from '../command/text.ts'
 import { reasonOf } from '../../server/io/system-error.ts'
-import { type BucketEntry, entriesIn } from './buckets.ts'
+import type { BucketEntry } from './buckets.ts'
 import { ByteWindow } from './input/byte-window.ts'
 import { gunzip, toUtf8 } from './input/decoding.ts'
 import { BrokenInput, TOO_LARGE } from './input/item.ts'
@@ -364,7 +364,11 @@ function headerIn(value: unknown): BackupHeader {
     salvaged,
     ...(fields.has('snapshot') && { snapshot: flagAt(fields, 'snapshot') }),
     ...(snapshotAt !== null && { snapshotAt }),
-    buckets: entriesIn(fields),
+    buckets: objectsAt(fields, 'buckets').map((bucket) => ({
+      name: textAt(bucket, 'name') ?? '',
+      configured: flagAt(bucket, 'configured'),
+      settings: Object.fromEntries(jsonObject(bucket.get('settings'))),
+    })),
     ...(revisionFloor !== null && { revisionFloor }),
     ...(version === DIFFERENTIAL_VERSION && { base: referenceIn(fields.get('base')) }),
   }

@@ -3,7 +3,7 @@
 import type { Failure } from '../../clients/client/operations.ts'
 import { type Answer, expectJson } from '../command/answers.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'
-import { flagAt, textAt, textsAt } from '../command/json-object.ts'
+import { BODY } from '../command/bodies.ts'
 import { escapeText, quote } from '../command/text.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
@@ -65,12 +65,12 @@ export async function listPage(
   options: ReaderOptions & { readonly salvage?: boolean },
   limit: number,
 ): Promise<ListedPage> {
-  const page = expectJson(await askForPage(connection, options, limit, options.salvage ? '&salvage=true' : ''), 'keys')
-  return {
-    keys: textsAt(page, 'keys'),
-    cursor: flagAt(page, 'more') ? textAt(page, 'cursor') : null,
-    mayLackKeys: flagAt(page, options.salvage ? 'partial' : 'resyncing'),
-  }
+  const page = expectJson(
+    await askForPage(connection, options, limit, options.salvage ? '&salvage=true' : ''),
+    BODY.keys,
+  )
+  const mayLackKeys = (options.salvage ? page.partial : page.resyncing) ?? false
+  return { keys: page.keys, cursor: page.more ? page.cursor : null, mayLackKeys }
 }
 
 export async function holdsKeys(connection: Connection, { name, readLevels }: Bucket, prefix = ''): Promise<boolean> {

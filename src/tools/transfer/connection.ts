@@ -21,7 +21,8 @@ import { ClusterAgent } from '../command/agent.ts'
 import { type Answer, answerOf, expectJson, failure as errorOf } from '../command/answers.ts'
 import type { Credentials } from '../command/credentials.ts'
 import { CommandError, UsageError } from '../command/exit-status.ts'
-import { type JsonObject, textAt } from '../command/json-object.ts'
+import { BODY, type BodyCheck } from '../command/bodies.ts'
+import type { ClusterStatus } from '../../support/schemas/status.ts'
 import { escapeText } from '../command/text.ts'
 import { noAnswer } from '../command/wrong-endpoint.ts'
 import { Attempt, type Cluster, explain } from './attempt.ts'
@@ -206,15 +207,16 @@ export class Connection implements Cluster, AsyncDisposable {
     return answer
   }
 
-  /** Gets a JSON object, in which `field` must be present. The node at `origin` is asked first. */
-  async get(path: string, field: string, origin?: string): Promise<JsonObject> {
+  /** Gets the body of a resource. The node at `origin` is asked first. */
+  async get<Body>(path: string, isExpected: BodyCheck<Body>, origin?: string): Promise<Body> {
     const request = { method: 'GET', path } as const
     const endpoint = this.#topology.endpoints.find(({ url }) => url === origin)
     if (endpoint !== undefined) {
       const response = await new Attempt(this, endpoint, 0).send(request)
-      if (response.ok && response.status === 200) return expectJson(answerOf(endpoint.url, response, this.proxy), field)
+      if (response.ok && response.status === 200)
+        return expectJson(answerOf(endpoint.url, response, this.proxy), isExpected)
     }
-    return expectJson(await this.askWithQuorum(path), field)
+    return expectJson(await this.askWithQuorum(path), isExpected)
   }
 
   /**
@@ -251,9 +253,9 @@ export class Connection implements Cluster, AsyncDisposable {
   }
 
   /** Throws a ReplacedError unless the cluster is still the same. Returns its description. */
-  async confirm(): Promise<JsonObject> {
-    const cluster = await this.get('/v1/cluster', 'members')
-    if ((textAt(cluster, 'id') ?? this.clusterId) !== this.clusterId) this.noteReplaced()
+  async confirm(): Promise<ClusterStatus> {
+    const cluster = await this.get('/v1/cluster', BODY.cluster)
+    if (cluster.id !== this.clusterId) this.noteReplaced()
     this.losses.note(cluster)
     this.signal.throwIfAborted()
     return cluster
@@ -278,7 +280,7 @@ export class Connection implements Cluster, AsyncDisposable {
 }
 
 type Probe =
-  | { readonly id: string; readonly url: string; readonly cluster: JsonObject }
+  | { readonly id: string; readonly url: string; readonly cluster: ClusterStatus }
   | { readonly error: CommandError; readonly mayPass: boolean }
 
 async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
@@ -287,11 +289,8 @@ async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
   if (!response.ok) return { error: new CommandError(noAnswer(url, response.cause, proxy)), mayPass: false }
   const answer = answerOf(url, response, proxy)
   try {
-    const cluster = expectJson(answer, 'members')
-    const id = textAt(cluster, 'id')
-    return id === null
-      ? { error: new CommandError(`${url} is not part of a cluster yet`), mayPass: true }
-      : { id, url, cluster }
+    const cluster = expectJson(answer, BODY.cluster)
+    return { id: cluster.id, url, cluster }
   } catch (error) {
     if (!(error instanceof CommandError)) throw error
     const { fault, code } = explain(failureOfResponse(response), answer)

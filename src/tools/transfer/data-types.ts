@@ -18,7 +18,7 @@ export type Change = Pick<Operation, 'op' | 'by' | 'content'>
 const SHAPES = { counter: 'a whole number of 64 bits', set: 'an array of strings', map: 'an object' } as const
 const TYPE_PARAMETER = 'application/json; quorate-type='
 
-export function dataTypeOf(conflict: string | null): DataType | null {
+export function dataTypeOf(conflict: unknown): DataType | null {
   return conflict === 'counter' || conflict === 'set' || conflict === 'map' ? conflict : null
 }
 

@@ -3,9 +3,9 @@
 
 import { SERVICE_LIMITS } from '../../server/service/limits.ts'
 import { sizeOf, type Value } from '../../support/export-record.ts'
-import { jsonBody } from '../command/answers.ts'
+import { bodyIn } from '../command/answers.ts'
 import { CommandError, UsageError } from '../command/exit-status.ts'
-import { jsonObject, numberAt } from '../command/json-object.ts'
+import { BODY } from '../command/bodies.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
 import type { Outcome } from './bucket-writer.ts'
 import type { Bucket } from './buckets.ts'
@@ -63,8 +63,8 @@ async function targetOf(name: string, env: Environment): Promise<Target> {
 
 export async function valueBytesMaxOf(connection: Connection): Promise<number> {
   // This route reports the node's `--value-bytes-max`, whether or not it has a Redis port.
-  const limits = jsonObject(jsonBody(await connection.ask({ method: 'GET', path: '/v1/redis' })))
-  return numberAt(limits, 'valueBytesMax') ?? UNKNOWN_TARGET.valueBytesMax
+  const limits = bodyIn(await connection.ask({ method: 'GET', path: '/v1/redis' }), BODY.redis)
+  return limits?.valueBytesMax ?? UNKNOWN_TARGET.valueBytesMax
 }
 
 /** Prints the summary. Throws if the import would be incomplete. */

@@ -9,7 +9,7 @@ import { BATCH_BYTES_MAX, estimatedBytes } from '../../clients/client/requests/f
 import { sendSingle, siblingsIn } from '../../clients/client/requests/single-request.ts'
 import type { Answer } from '../command/answers.ts'
 import { textOfHeader } from '../command/header-text.ts'
-import { jsonObject, type JsonObject, objectsAt, textAt } from '../command/json-object.ts'
+import type { Item } from '../command/bodies.ts'
 import { type Attempt, explain } from './attempt.ts'
 import type { Change } from './data-types.ts'
 import type { Value } from '../../support/export-record.ts'
@@ -217,12 +217,11 @@ function foundOf({ values, context, etag }: Success): Found {
 }
 
 /** The values of an item of a feed or a listing. Returns null if the key must be read alone. */
-export function valuesIn(item: JsonObject): Value[] | null {
-  const listed = objectsAt(item, 'siblings')
-  const siblings = siblingsIn(Object.fromEntries(item))?.map((sibling, at) => {
-    const binary = jsonObject(listed[at]?.get('metaBase64'))
+export function valuesIn(item: Item): Value[] | null {
+  const siblings = siblingsIn(item)?.map((sibling, at) => {
+    const binary = new Map(Object.entries(item.siblings[at]?.metaBase64 ?? {}))
     const meta = Object.entries(sibling.meta).map(
-      ([name, text]) => [name, atob(textAt(binary, name) ?? '') || encodeHeader(text)] as const,
+      ([name, text]) => [name, atob(binary.get(name) ?? '') || encodeHeader(text)] as const,
     )
     return { ...sibling, meta: Object.fromEntries(meta) }
   })

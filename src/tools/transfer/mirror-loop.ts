@@ -17,9 +17,10 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { feedRequest } from '../../clients/client/transport/http.ts'
-import { expectJson, jsonBody } from '../command/answers.ts'
+import { expectJson, problemIn } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
-import { flagAt, type JsonObject, jsonObject, numberAt, objectsAt, textAt, textsAt } from '../command/json-object.ts'
+import { BODY, type ChangePage } from '../command/bodies.ts'
+import type { ClusterStatus } from '../../support/schemas/status.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
 import { listPage, readKeys } from './bucket-reader.ts'
@@ -234,7 +235,7 @@ export class MirrorLoop {
    * keys were deleted. `isPage` skips the check for a clear, because the feed refuses a cursor after one. The first
    * page has no cursor, so `#askFeed` checks that one itself.
    */
-  async #confirmSource({ isPage = false } = {}): Promise<JsonObject> {
+  async #confirmSource({ isPage = false } = {}): Promise<ClusterStatus> {
     const { from } = this.parts
     const cluster = await from.ask(from.connection.confirm())
     await refuseSourceWithLoss(this.parts, this.parts.source)
@@ -304,18 +305,16 @@ export class MirrorLoop {
   }
 
   /** Returns the page after the cursor, or the cause for which the source cannot continue from it. */
-  async #askFeed(limit: number, waitMs: number): Promise<JsonObject | string> {
+  async #askFeed(limit: number, waitMs: number): Promise<ChangePage | string> {
     const { from, source, options } = this.parts
     const query = { cursor: this.#state.cursor ?? undefined, shard: options.shard, limit }
     const path = `/v1/changes/${encodeURIComponent(source.name)}?skipLost=true`
     const answer = await from.ask(from.connection.ask(feedRequest(path, query, waitMs)))
-    const problem = jsonObject(answer.status === 200 ? {} : jsonBody(answer))
-    const code = textAt(problem, 'code')
-    if (this.#state.cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor'))
-      return `${code}: ${textAt(problem, 'cause') ?? 'unknown'}`
+    const { code, cause = 'unknown' } = problemIn(answer) ?? {}
+    if (this.#state.cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor')) return `${code}: ${cause}`
     // A first page sets the generation of all later cursors, and a deleted bucket has no feed.
     if (this.#state.cursor === null || code === 'no-feed') await this.#checkSourceGeneration()
-    return await from.ask(Promise.try(() => expectJson(answer, 'cursor')))
+    return await from.ask(Promise.try(() => expectJson(answer, BODY.changes)))
   }
 
   async #copyPage(): Promise<void> {
@@ -333,11 +332,10 @@ export class MirrorLoop {
       return await this.#startOver(warning, this.#state.cursor)
     }
     this.#passBeganAtMs ??= Date.now()
-    this.isCaughtUp &&= !flagAt(page, 'more')
+    this.isCaughtUp &&= !page.more
     const values = new Map<string, ExportRecord['values'] | null>()
-    for (const item of objectsAt(page, 'changes'))
-      values.set(textAt(item, 'key') ?? '', flagAt(item, 'deleted') ? [] : valuesIn(item))
-    for (const key of textsAt(page, 'lost')) values.set(key, null)
+    for (const item of page.changes) values.set(item.key, 'deleted' in item ? [] : valuesIn(item))
+    for (const key of page.lost ?? []) values.set(key, null)
     // A loss is not a change, so an empty page does not show that the source is intact.
     await this.#confirmSource({ isPage: true })
     if (values.size > 0) {
@@ -349,11 +347,11 @@ export class MirrorLoop {
       const unread = [...values.keys()].filter((key) => values.get(key) === null)
       await this.#copyKeys(unread, 'quorum')
     }
-    this.#state.cursor = textAt(page, 'cursor')
-    if (!flagAt(page, 'more') && this.#earlierCursor !== null) {
+    this.#state.cursor = page.cursor
+    if (!page.more && this.#earlierCursor !== null) {
       this.#state.cursor = this.#earlierCursor
       this.#earlierCursor = null
-    } else if (!flagAt(page, 'more')) {
+    } else if (!page.more) {
       this.#state.syncedAtMs = this.#passBeganAtMs
       this.#passBeganAtMs = null
       this.#passes++
@@ -438,7 +436,7 @@ export class MirrorLoop {
     const listing = { bucket: target.bucket.name, prefix: '', levels: ['quorum'], cursor } as const
     const page = await to.ask(listPage(to.connection, listing, PAGE_KEYS))
     const [index, count = 1] = (options.shard ?? '0/1').split('/').map(Number)
-    const partitions = numberAt(await this.#confirmSource(), 'partitions') ?? 1
+    const { partitions } = await this.#confirmSource()
     const keys = page.keys.filter((key) => partitionOfHash(keyHash(source.name, key), partitions) % count === index)
     return { ...page, keys }
   }

@@ -8,7 +8,7 @@ import { bucketPath } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
 import { expectJson } from '../command/answers.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'
-import { objectsAt, textAt } from '../command/json-object.ts'
+import { BODY } from '../command/bodies.ts'
 import { escapeText, quote } from '../command/text.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import { BucketWriter, type Outcome } from './bucket-writer.ts'
@@ -26,7 +26,7 @@ export async function prepareTarget(connection: Connection, { name, settings }: 
   if (!(await configuredBuckets(connection)).has(name)) {
     const answer = await connection.ask({ method: 'PUT', path: bucketPath(name), json: settings })
     try {
-      expectJson(answer, 'n')
+      expectJson(answer, BODY.settings)
       node = answer.origin
     } catch (error) {
       if (!(error instanceof CommandError)) throw error
@@ -49,7 +49,7 @@ export async function prepareTarget(connection: Connection, { name, settings }: 
  */
 export async function generationOf(connection: Connection, bucket: string, nodes: 'one' | 'all'): Promise<number> {
   const answer = await connection.askWithQuorum(bucketPath(bucket))
-  expectJson(answer, 'n')
+  expectJson(answer, BODY.settings)
   const others = nodes === 'all' ? await connection.askEach(bucketPath(bucket)) : []
   const generations = [answer, ...others].flatMap(({ headers }) => headers.get('quorate-generation') ?? [])
   if (generations.length > 0) return Math.max(...generations.map(Number))
@@ -126,8 +126,8 @@ export class MirrorTarget {
 
   /** Whether every member can be reached, so that none holds a write that the others cannot see. */
   async isWhole(): Promise<boolean> {
-    const members = objectsAt(await this.#connection.confirm(), 'members')
-    return members.every((member) => textAt(member, 'reachableFrom') === 'here')
+    const { members } = await this.#connection.confirm()
+    return members.every((member) => member.reachableFrom === 'here')
   }
 
   #doubt(key: string): void {

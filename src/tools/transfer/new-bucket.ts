@@ -1,7 +1,6 @@
 // Finds the mode that an unconfigured bucket gets on its first write, which the cluster's `--new-buckets` decides.
 
 import { bucketPath } from '../../clients/client/transport/http.ts'
-import { jsonObject } from '../command/json-object.ts'
 import { holdsKeys } from './bucket-reader.ts'
 import { type Bucket, bucketOf, lookUpBucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
@@ -18,5 +17,5 @@ export async function lookUpTarget(connection: Connection, name: string, node?: 
   const bucket = await lookUpBucket(connection, name, node)
   const conflict = await policyFor(connection, bucket)
   if (conflict === null || conflict === 'refuse') return bucket
-  return bucketOf(name, jsonObject({ ...bucket.settings, conflict }), bucket.replicas)
+  return bucketOf(name, { ...bucket.settings, conflict }, bucket.replicas)
 }

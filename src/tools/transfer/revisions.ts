@@ -2,6 +2,7 @@
 // start from the clock, and those of the source cluster may be ahead of the clock.
 
 import { expectJson } from '../command/answers.ts'
+import { like } from '../command/bodies.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { CLOCK_BALLOT_MAX } from '../../core/atomic/paxos.ts'
 import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
@@ -10,9 +11,10 @@ import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 
 const PATH = '/v1/revision-floor'
+const FLOOR = like<{ floor: number }>({ floor: 0 })
 
 export async function revisionFloorOf(connection: Connection): Promise<number> {
-  return Number(expectJson(await connection.ask({ method: 'GET', path: PATH }), 'floor').get('floor'))
+  return expectJson(await connection.ask({ method: 'GET', path: PATH }), FLOOR).floor
 }
 
 export async function raiseRevisions(connection: Connection, header: BackupHeader, warn: Warn): Promise<void> {
@@ -22,7 +24,7 @@ export async function raiseRevisions(connection: Connection, header: BackupHeade
   const elapsedMs = Math.max(0, Date.now() - Date.parse(startedAt)) || 0
   const json = { floor: Math.min(revisionFloor + hybridFromMs(elapsedMs), CLOCK_BALLOT_MAX) }
   try {
-    expectJson(await connection.ask({ method: 'PUT', path: PATH, json }, 0), 'floor')
+    expectJson(await connection.ask({ method: 'PUT', path: PATH, json }, 0), FLOOR)
   } catch (error) {
     if (!(error instanceof CommandError)) throw error
     warn(`atomic keys may get lower revisions than they had, because PUT ${PATH} failed: ${error.message}`)

@@ -2,7 +2,7 @@
 // them, because the command may have read before the keys were restored.
 
 import { reportsLoss } from '../../core/loss-causes.ts'
-import { type JsonObject, listAt, objectsAt, textAt } from '../command/json-object.ts'
+import type { ClusterStatus } from '../../support/schemas/status.ts'
 
 export class SeenLosses {
   /** Whether a loss was caused by damage. Damage may have destroyed settings too, so it counts for every bucket. */
@@ -10,11 +10,10 @@ export class SeenLosses {
   /** The `n` of the partitions that a lost disk or a forced removal has left without a copy. */
   readonly #factors = new Set<unknown>()
 
-  /** Takes a response of `GET /v1/cluster`. */
-  note(cluster: JsonObject): void {
-    for (const loss of objectsAt(cluster, 'losses')) {
-      if ((textAt(loss, 'cause') ?? 'damage') === 'damage') this.hasDamage = true
-      else for (const n of listAt(loss, 'replicationFactors')) this.#factors.add(n)
+  note({ losses = [] }: ClusterStatus): void {
+    for (const { cause = 'damage', replicationFactors } of losses) {
+      if (cause === 'damage') this.hasDamage = true
+      else for (const n of replicationFactors) this.#factors.add(n)
     }
   }
 

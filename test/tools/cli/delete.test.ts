@@ -38,7 +38,7 @@ test('a prefix that matches nothing is a success, with a warning if the bucket i
   const node = await fakeNode(() => ({
     status: 200,
     headers: { 'quorate-receipt': 'ring=1' },
-    body: { id: 'c', members: [], conflict: 'lww', deleted: 0, cursor: null, buckets: [{ name: 'invoices' }] },
+    body: { id: 'c', members: [], n: 1, deleted: 0, cursor: null, buckets: [{ name: 'invoices' }] },
   }))
   onTestFinished(() => node.close())
   for (const [bucket, warnings] of Object.entries({ invoices: [], invoces: [saying('did you mean "invoices"?')] })) {

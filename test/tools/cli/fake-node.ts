@@ -5,6 +5,7 @@ import { PassThrough, Writable } from 'node:stream'
 import { expect } from 'vitest'
 import { PAGE_OF_LINES_TYPE } from '../../../src/support/export-record.ts'
 import { run } from '../../../src/tools/cli/program.ts'
+import { completeBody } from './complete-bodies.ts'
 
 export interface Seen {
   readonly method: string
@@ -28,10 +29,13 @@ export interface FakeNode {
   close(): Promise<void>
 }
 
-/** Like a node, it adds a receipt to each successful answer on a key. */
+/** Like a node, it adds a receipt to each successful answer on a key, and sends all required fields of its JSON. */
 export function fakeNode(answer: (request: Seen, count: number) => Reply): Promise<FakeNode> {
   return httpServer((request, count) => {
-    const reply = answer(request, count)
+    const given = answer(request, count)
+    const { status, body } = given
+    const isJson = status === 200 && typeof body === 'object' && !Buffer.isBuffer(body)
+    const reply = isJson ? { ...given, body: completeBody(request.method, request.url, body) } : given
     const hasReceipt = reply.status < 400 && /^\/v1\/kv\/[^/]+\//.test(request.url)
     return hasReceipt
       ? { ...reply, headers: { 'quorate-receipt': 'guarantee="strict", ring=1', ...reply.headers } }
@@ -62,7 +66,7 @@ export function pageOfLines({ keys, ...fields }: FakePage, textOf?: (key: string
 /** A page of a listing, in the form that the request asks for. It has no values, so each key must be read. */
 export function listing({ url }: Seen, page: FakePage): Reply {
   if (url.includes('lines=true')) return pageOfLines(page)
-  const items = page.keys.map((key) => ({ key }))
+  const items = page.keys.map((key) => ({ key, siblings: [{}] }))
   return { status: 200, body: { ...page, items, cursor: page.more ? page.cursor : null } }
 }
 

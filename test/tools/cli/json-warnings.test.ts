@@ -2,16 +2,18 @@
 
 import { expect, onTestFinished, test } from 'vitest'
 import { JsonResult } from '../../../src/tools/cli/terminal/json-result.ts'
+import { completeBody } from './complete-bodies.ts'
 import { fakeNode, problem, type Reply, runCli, saying } from './fake-node.ts'
 
 async function jsonOf(line: string, reply: Reply): Promise<unknown> {
-  const node = await fakeNode(() => reply)
+  const node = await fakeNode(({ url }) => (url === '/v1/cluster' ? problem(403, 'forbidden') : reply))
   onTestFinished(() => node.close())
   return JSON.parse((await runCli([...line.split(' '), '--json', '--url', node.url])).stdout)
 }
 
 test('a result has the warnings that follow it, also if the command then fails', async () => {
-  const body = { done: true, erased: false, members: [{ name: 'a', warnings: ['late'] }] }
+  const run = { done: true, erased: false, members: [{ name: 'a', warnings: ['late'] }] }
+  const body = completeBody('POST', '/v1/repair/compact', run)
   expect(await jsonOf('repair --compact', { status: 200, body })).toEqual({ ...body, warnings: ['late'] })
 })
 
@@ -21,7 +23,8 @@ test("a node's problem gains the warnings", async () => {
 })
 
 test("a node's own warnings stay, and are not repeated", async () => {
-  const body = { members: [{ name: 'a', before: 1, after: 1 }], warnings: ['risky'] }
+  const plan = { members: [{ name: 'a', before: 1, after: 1 }], warnings: ['risky'] }
+  const body = completeBody('POST', '/v1/cluster/plan', plan)
   const json = await jsonOf('cluster plan --join a', { status: 200, body })
   expect(json).toEqual({ ...body, warnings: ['risky', saying('leaves 1 member'), saying('--join a has no effect')] })
 })

@@ -269,7 +269,13 @@ it('cluster, ring and repair print plain rows, and the answer itself with --json
       partitions: 8,
       members: [{ ...member, lastHeartbeatMs: 0, ownedPartitions: 8, version: '1' }],
     },
-    '/v1/ring': { partitions: 8, n: 3, members: [{ name: 'node-0', primary: 8, owned: 8 }], preferenceLists: [] },
+    '/v1/ring': {
+      ring: 1,
+      partitions: 8,
+      n: 3,
+      members: [{ name: 'node-0', primary: 8, owned: 8 }],
+      preferenceLists: [],
+    },
     '/v1/ring/b/a%2Fk': {
       hash: 'ff',
       partition: 3,

@@ -5,7 +5,7 @@ import { fakeNode, runCli, saying } from './fake-node.ts'
 
 const stats = (scrubsRequested: number, scrubsFinished: number, more = {}, node = 'a') => ({
   node,
-  storage: { values: { onDisk: 9, scrubsRequested, scrubsFinished, ...more } },
+  storage: { values: { onDisk: 9, damagedFiles: 0, scrubsRequested, scrubsFinished, ...more } },
 })
 
 test.each([

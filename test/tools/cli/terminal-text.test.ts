@@ -6,6 +6,7 @@ import { afterEach, expect, test } from 'vitest'
 import { startProgress } from '../../../src/tools/cli/terminal/progress.ts'
 import { encodeHeader } from '../../../src/clients/client/transport/http.ts'
 import { escapeText, quoteIfNeeded } from '../../../src/tools/command/text.ts'
+import { completeBody } from './complete-bodies.ts'
 import { fakeNode, httpServer, problem, runCli, saying, type FakeNode, type Reply, type Seen } from './fake-node.ts'
 
 const TEXT = 'A\u001b[31m\u001b]0;t\u0007\r\u009b\u007f\u202e\u2066\u2028\nforged'
@@ -131,7 +132,7 @@ test('a progress bar escapes its text', async () => {
 test('JSON on a terminal keeps its meaning', async () => {
   node = await fakeNode(success)
   const { stdout } = await runCli(['ring', '--json', '--url', node.url], { terminal: true })
-  expect(JSON.parse(stdout)).toEqual({ ...everything, warnings: [] })
+  expect(JSON.parse(stdout)).toEqual({ ...completeBody('GET', '/v1/ring', everything), warnings: [] })
 })
 
 test('a pipe gets values unchanged; a terminal gets their lines, and no binary data', async () => {

@@ -40,6 +40,10 @@ test('a Redis port', async () => {
 test.each<Reply>([
   { status: 200, body: '<html>It works</html>' },
   { status: 200, body: { ok: true } },
+  // These have fields that a node sends too.
+  { status: 200, body: { id: 'x', members: [null], keys: [{ kid: 'a' }], reports: [1], partitions: 1, rounds: 1 } },
+  { status: 200, body: { members: 3, findings: null, keys: 'a', more: true, buckets: {}, n: 'one' } },
+  { status: 200, body: { buckets: [{ name: 'photos' }], keys: [{ kid: 'a' }], more: false } },
   { status: 204 },
   { status: 301, headers: { location: '/login' } },
   { status: 404, body: { code: 'not-found' } },

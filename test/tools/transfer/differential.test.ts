@@ -54,7 +54,7 @@ function pageOf(query: URLSearchParams): Reply {
     .slice(from, to)
     .filter(({ text }) => /[\w!]/.test(text))
   const items = listed.map(({ key, text }) =>
-    text === 'L' ? { key } : { key, siblings: [{ text, contentType: 'text/plain', timestamp: NOW }] },
+    text === 'L' ? { key, siblings: [{}] } : { key, siblings: [{ text, contentType: 'text/plain', timestamp: NOW }] },
   )
   const body = {
     keys: listed.map(({ key }) => key),

@@ -44,10 +44,10 @@ async function importFrom(commands: Commands, ...flags: string[]): Promise<Ran> 
   const node = await fakeNode(({ url }) => {
     if (url.startsWith('/v1/batch')) return problem(404, 'unknown-route')
     if (url.startsWith('/v1/kv/')) return { status: 201 }
-    const databases = [{ number: 0, bucket: 'redis' }]
+    const redis = { databases: [{ number: 0, bucket: 'redis' }], valueBytesMax: 2 ** 20 }
     return {
       status: 200,
-      body: { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], n: 1, conflict: 'lww', databases },
+      body: { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], n: 1, conflict: 'lww', ...redis },
     }
   })
   onTestFinished(() => node.close())

@@ -7,18 +7,10 @@ import type { Polled } from '../state/feed.ts'
 import { useLoad } from '../state/hooks.ts'
 import { Store, useStore } from '../state/store.ts'
 import { byName, counted, formatBytes, formatSpan } from '../ui/format.ts'
+import type { NodeStats } from '../../../support/schemas/status.ts'
 import { Card, Failure, Notice } from '../ui/parts.tsx'
 
-/** The optional fields are absent if the node was rolled back after it served this page. */
-interface Stats {
-  readonly node?: string
-  readonly storage: {
-    readonly bytes: number
-    readonly values?: Readonly<Record<'liveBytes' | 'deadBytes' | 'unreadable', number>>
-  }
-}
-
-type Reading = Stats['storage'] & { readonly atMs: number }
+type Reading = NodeStats['storage'] & { readonly atMs: number }
 
 const POLL_MS = 3000
 /** An older reading is shown with its age. */
@@ -32,7 +24,7 @@ export function Storage(props: { polled: Polled; member?: string; children?: Com
   const { polled, member, children } = props
   const { readings } = useStore(latest)
   const poll = async (signal: AbortSignal): Promise<void> => {
-    const { node = polled.node, storage } = await request<Stats>('v1/stats', { signal })
+    const { node, storage } = await request<NodeStats & { node: string }>('v1/stats', { signal })
     latest.set({ readings: new Map(latest.state.readings).set(node, { ...storage, atMs: Date.now() }) })
   }
   const { error } = useLoad(poll, [], () => POLL_MS)
@@ -54,7 +46,7 @@ export function Storage(props: { polled: Polled; member?: string; children?: Com
 }
 
 function ReadingView({ reading: { bytes, values, atMs } }: { reading: Reading }) {
-  const { liveBytes = 0, deadBytes = 0, unreadable = 0 } = values ?? {}
+  const { liveBytes, deadBytes, unreadable } = values
   const ageMs = Date.now() - atMs
   return (
     <>

@@ -14,6 +14,7 @@ import type {
   HintStatus,
   HotKeyReport,
   KeyPlacement,
+  NodeStats,
   RepairStatus,
   RingStatus,
   TransfersStatus,
@@ -183,7 +184,7 @@ export class NodeStatus implements StatusApi {
     return bucketSize(this.#joined(), bucket, this.#options.clock.now())
   }
 
-  stats(): Record<string, unknown> {
+  stats(): NodeStats {
     return publicStats(this.#lifecycle.requireComponents(), this.#lifecycle, this.#options.limits.bytesMax)
   }
 

@@ -8,6 +8,7 @@ import type { LinkCounters, Traffic } from '../../../dynamo/link/counters.ts'
 import type { LinkStatus } from '../../../dynamo/link/links.ts'
 import { INDEX_BYTES_PER_KEY } from '../../../dynamo/storage/memtable/index-page.ts'
 import type { RecoveryReport, Storage } from '../../../dynamo/storage/storage.ts'
+import type { NodeStats, ValueStats } from '../../../support/schemas/status.ts'
 import type { Components } from '../components.ts'
 import type { LifecycleState } from '../lifecycle-state.ts'
 import { historyLimits } from './history-limits.ts'
@@ -15,7 +16,7 @@ import { movableBytesOf } from './movable-bytes.ts'
 
 type Json = Record<string, unknown>
 
-export function publicStats(components: Components, lifecycle: LifecycleState, bytesMax: number): Json {
+export function publicStats(components: Components, lifecycle: LifecycleState, bytesMax: number): NodeStats {
   const { storage, links, repairScheduler } = components
   const hotKeys = components.hotKeys.stats
   const leases = components.leases.stats
@@ -41,7 +42,7 @@ export function publicStats(components: Components, lifecycle: LifecycleState, b
   }
 }
 
-function storageJson(storage: Storage, bytesMax: number): Json {
+function storageJson(storage: Storage, bytesMax: number): Json & Omit<NodeStats['storage'], 'values'> {
   const { stats, capacity } = storage.status
   const { exceeded, memory, disk } = capacity
   return {
@@ -57,7 +58,7 @@ function storageJson(storage: Storage, bytesMax: number): Json {
   }
 }
 
-function valuesJson(components: Components): Json {
+function valuesJson(components: Components): Json & ValueStats {
   const stats = components.storage.status.valueStats
   return {
     movableBytes: movableBytesOf(components),
@@ -69,7 +70,7 @@ function valuesJson(components: Components): Json {
 }
 
 /** Only configured buckets are listed, because any client can create others without limit. */
-function bucketsJson({ storage, buckets: { configured }, replica }: Components): Json[] {
+function bucketsJson({ storage, buckets: { configured }, replica }: Components): NodeStats['buckets'] {
   return [...configured.keys()].sort().map((name) => {
     const stored = storedNameOf(name, configured.get(name)?.generation ?? 0)
     const { keys, bytes, diskBytes } = storage.memtable.usageOf(stored)

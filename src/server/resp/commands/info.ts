@@ -1,6 +1,7 @@
 // INFO, ROLE and CONFIG GET, with which clients and tools ask about the server. Every figure comes from this node's
 // counters.
 
+import type { NodeStats } from '../../../support/schemas/status.ts'
 import { Glob } from '../glob.ts'
 import type { Words } from '../parser.ts'
 import type { Reply } from '../reply.ts'
@@ -11,14 +12,8 @@ import { REDIS_VERSION, subcommandOf } from './server.ts'
 type Fields = Readonly<Record<string, string | number>>
 type Sections = Readonly<Record<string, (client: ClientState, shared: Shared) => Fields>>
 
-/** The part of `/v1/stats` that is shown here. */
-interface Stats {
-  readonly storage: { readonly memory: Readonly<Record<'bytesMax' | 'residentBytes' | 'dataBytes', number>> }
-  readonly buckets: readonly { readonly name: string; readonly evicted?: number }[]
-}
-
-function statsOf({ node, service }: Shared): Stats | null {
-  return service.checkReady(true) === null ? (node.status.stats() as unknown as Stats) : null
+function statsOf({ node, service }: Shared): NodeStats | null {
+  return service.checkReady(true) === null ? node.status.stats() : null
 }
 
 function memoryOf({ target }: ClientState, shared: Shared): Fields & { maxmemory: number; maxmemory_policy: string } {

@@ -4,7 +4,7 @@
 
 import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
-import { objectsAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import {
   type BucketSettings,
@@ -16,8 +16,8 @@ import { changesBetween, describeChanges, isFixed, type SettingChange, textOf } 
 import type { NodeClient } from '../connection/node-client.ts'
 import { type CommandIo, print, printJson, printStatus } from '../terminal/command-io.ts'
 import type { WantedBucket } from './bucket-file.ts'
-import { nameOf } from './named-members.ts'
-import { settingsOf, warnAboutBucket } from './replica-shortage.ts'
+import { nameOf } from './members.ts'
+import { warnAboutBucket } from './replica-shortage.ts'
 
 interface Step {
   readonly name: string
@@ -49,13 +49,13 @@ export async function applyBuckets(
 }
 
 async function plan(node: NodeClient, wanted: readonly WantedBucket[]): Promise<Step[]> {
-  const listing = await node.askJson('GET', '/v1/buckets', 'buckets')
-  const configured = new Map(objectsAt(listing, 'buckets').map((bucket) => [nameOf(bucket), settingsOf(bucket)]))
+  const listing = await node.askJson('GET', '/v1/buckets', BODY.buckets)
+  const configured = new Map(listing.buckets.map((bucket) => [bucket.name, bucket.settings]))
   const steps: Step[] = []
   for (const bucket of wanted) {
     const { name } = bucket
     const own = configured.get(name)
-    const before = withDefaults(Object.fromEntries(own ?? (await node.askJson('GET', bucketPath(name), 'n'))))
+    const before = withDefaults(own ?? (await node.askJson('GET', bucketPath(name), BODY.settings)))
     const settings = { ...before, ...bucket.settings }
     const changes = changesBetween(before, settings)
     const isKept = changes.length === 0 && (own !== undefined || !bucket.configured)
@@ -68,7 +68,7 @@ async function plan(node: NodeClient, wanted: readonly WantedBucket[]): Promise<
 async function refuseFixedChanges(node: NodeClient, steps: readonly Step[]): Promise<void> {
   const suspects = steps.filter(({ changes }) => changes.some(isFixed))
   if (suspects.length === 0) return
-  const existing = objectsAt(await node.askJson('GET', '/v1/buckets?all=true', 'buckets'), 'buckets').map(nameOf)
+  const existing = (await node.askJson('GET', '/v1/buckets?all=true', BODY.buckets)).buckets.map(nameOf)
   const conflicts = suspects
     .filter(({ name }) => existing.includes(name))
     .map((step) => {
@@ -100,7 +100,7 @@ async function carryOut(node: NodeClient, io: CommandIo, { name, action, changes
   // A concurrent first write may give a new bucket another mode, which the node then reports as a conflict.
   const json = action === 'create' ? { conflict: settings.conflict, ...changed } : changed
   try {
-    await node.askJson('PUT', bucketPath(name), 'n', { json })
+    await node.askJson('PUT', bucketPath(name), BODY.settings, { json })
   } catch (error) {
     printStatus(io, `stopped at the bucket ${quote(name)}; those before it in the file have their settings`)
     throw error

@@ -3,7 +3,7 @@
 // member may have been removed before it handed over its data.
 
 import { CommandError } from '../../command/exit-status.ts'
-import { jsonObject, type JsonObject, numberAt, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
+import type { ClusterStatus, TransfersStatus } from '../../../support/schemas/status.ts'
 import { escapeText } from '../../command/text.ts'
 import { findMember } from './members.ts'
 
@@ -44,7 +44,7 @@ export class GoalTracker {
   }
 
   /** Records one answer. Throws if a leaving member is gone but was not seen to hand over its data. */
-  note(transfers: JsonObject): void {
+  note(transfers: TransfersStatus): void {
     const listed = namesIn(transfers)
     for (const name of departingIn(this.#goal)) {
       if (!listed.includes(name)) this.#gone.add(name)
@@ -53,23 +53,23 @@ export class GoalTracker {
         throw new CommandError(
           `${escapeText(name)} is no longer a member, but it was out of reach and was not seen to hand over its data; if it was removed, keep its data directory until you have checked the keys`,
         )
-      if (this.#goal.type === 'leave' && textsAt(transfers, 'removed').includes(name))
+      if (this.#goal.type === 'leave' && transfers.removed.includes(name))
         throw new CommandError(
           `${escapeText(name)} was removed before it had handed over its data; keep its data directory until you have checked the keys`,
         )
     }
   }
 
-  #noteHandover(transfers: JsonObject, name: string): void {
+  #noteHandover(transfers: TransfersStatus, name: string): void {
     const answering = namesIn(transfers).filter((member) => !silentIn(transfers).includes(member))
     // A member that is cut off hears only from itself.
     if (answering.includes(name) && answering.length > 1) {
       this.#stranded.delete(name)
       return
     }
-    const change = jsonObject(transfers.get('change'))
-    const isUnfinished = textAt(change, 'step') === 'gathering' || textsAt(change, 'waitingFor').includes(name)
-    if (isUnfinished && textsAt(change, 'leaving').includes(name)) this.#stranded.add(name)
+    const { change } = transfers
+    if (!change?.leaving.includes(name)) return
+    if (change.step === 'gathering' || change.waitingFor.includes(name)) this.#stranded.add(name)
   }
 
   /**
@@ -77,9 +77,9 @@ export class GoalTracker {
    * cluster has no change or transfer left to finish.
    */
   async whyMissed(
-    transfers: JsonObject,
+    transfers: TransfersStatus,
     isOver: boolean,
-    readCluster: () => Promise<JsonObject | null>,
+    readCluster: () => Promise<ClusterStatus | null>,
   ): Promise<string | null> {
     const goal = this.#goal
     if (goal.type === 'replace') return this.#whyNotReplaced(transfers, goal.member, goal.replacement)
@@ -90,14 +90,13 @@ export class GoalTracker {
     return `the cluster still has ${staying.join(', ')}, and no change is in progress; run the command again`
   }
 
-  #whyNotReplaced(transfers: JsonObject, member: string, replacement: string): string | null {
+  #whyNotReplaced(transfers: TransfersStatus, member: string, replacement: string): string | null {
     if (this.#gone.has(member)) {
       if (namesIn(transfers).includes(replacement)) return null
       return `${member} is gone, but ${replacement} is not a member; start it with --join`
     }
     const awaited = replacementsOf(transfers, member)
-    if (awaited.includes(replacement) || textsAt(jsonObject(transfers.get('change')), 'leaving').includes(member))
-      return null
+    if (awaited.includes(replacement) || transfers.change?.leaving.includes(member)) return null
     if (awaited.length > 0)
       return `${member} is now to be replaced by ${awaited.join(' or ')} instead of ${replacement}`
     return `the replacement of ${member} by ${replacement} was cancelled or lost, and ${member} is still a member`
@@ -108,35 +107,32 @@ export class GoalTracker {
  * The replacement nodes that must be started before the goal can be reached. Only `rest` waits for all of them: the
  * pending replacement of one member blocks no change of another.
  */
-export function awaitedNodes(transfers: JsonObject, goal: Goal): string[] {
+export function awaitedNodes(transfers: TransfersStatus, goal: Goal): string[] {
   if (goal.type === 'replace') return replacementsOf(transfers, goal.member).filter((name) => name === goal.replacement)
-  return goal.type === 'rest' ? objectsAt(transfers, 'replacements').map((one) => textAt(one, 'with') ?? '?') : []
+  return goal.type === 'rest' ? transfers.replacements.map((one) => one.with) : []
 }
 
-function replacementsOf(transfers: JsonObject, member: string): string[] {
-  const pending = objectsAt(transfers, 'replacements').filter((one) => textAt(one, 'member') === member)
-  return pending.map((one) => textAt(one, 'with') ?? '?')
+function replacementsOf(transfers: TransfersStatus, member: string): string[] {
+  return transfers.replacements.filter((one) => one.member === member).map((one) => one.with)
 }
 
-function whyNotSet(cluster: JsonObject | null, name: string, { weight, zone }: Attributes): string | null {
+function whyNotSet(cluster: ClusterStatus | null, name: string, { weight, zone }: Attributes): string | null {
   if (cluster === null) return `the node does not show the members, so the change of ${name} cannot be confirmed`
   const member = findMember(cluster, name)
   if (member === undefined) return `${name} is no longer a member`
-  const weightNow = numberAt(member, 'weight') ?? 0
-  const zoneNow = textAt(member, 'zone') ?? ''
+  const zoneNow = member.zone ?? ''
   const advice = 'the request was lost, or another change has replaced it'
-  if (weight !== undefined && Math.abs(weightNow - weight) >= WEIGHT_STEP * 0.75)
-    return `${name} has the weight ${weightNow}, not ${weight}: ${advice}`
+  if (weight !== undefined && Math.abs(member.weight - weight) >= WEIGHT_STEP * 0.75)
+    return `${name} has the weight ${member.weight}, not ${weight}: ${advice}`
   if (zone !== undefined && zoneNow !== zone) return `${name} has the zone "${zoneNow}", not "${zone}": ${advice}`
   return null
 }
 
-export function namesIn(transfers: JsonObject): string[] {
-  return objectsAt(transfers, 'nodes').map((one) => textAt(one, 'node') ?? '?')
+export function namesIn(transfers: TransfersStatus): string[] {
+  return transfers.nodes.map((one) => one.node)
 }
 
 /** The members that did not report their progress to the node that was asked. */
-export function silentIn(transfers: JsonObject): string[] {
-  const silent = objectsAt(transfers, 'nodes').filter((one) => (one.get('progress') ?? null) === null)
-  return silent.map((one) => textAt(one, 'node') ?? '?')
+export function silentIn(transfers: TransfersStatus): string[] {
+  return transfers.nodes.filter((one) => one.progress === null).map((one) => one.node)
 }

@@ -6,16 +6,17 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
 import { expectJson, failure, hasOutageStatus, isFromNode } from '../../command/answers.ts'
 import { CommandError, NoAnswerError } from '../../command/exit-status.ts'
-import { type JsonObject, objectsAt, textAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
+import type { ClusterStatus, MemberStatus, TransfersStatus } from '../../../support/schemas/status.ts'
 import { escapeText } from '../../command/text.ts'
 import { namesIn } from './change-goal.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
-import { addressOf, askedIn, nameOf } from './named-members.ts'
+import { addressOf, askedIn, nameOf } from './members.ts'
 import type { NodeClient } from '../connection/node-client.ts'
 import { type NodeFlags, withNode } from '../connection/node-command.ts'
 
 export type Observation =
-  | { readonly type: 'transfers'; readonly transfers: JsonObject }
+  | { readonly type: 'transfers'; readonly transfers: TransfersStatus }
   /** A node answers, but cannot report the transfers yet, for example because it is starting. */
   | { readonly type: 'not-ready' }
   | { readonly type: 'silent'; readonly error: CommandError }
@@ -25,7 +26,7 @@ export interface ObserverOptions {
   readonly flags: NodeFlags
   readonly io: CommandIo
   /** The answer of `node` to `GET /v1/cluster` before the change. */
-  readonly cluster: JsonObject
+  readonly cluster: ClusterStatus
   readonly departing: readonly string[]
 }
 
@@ -35,18 +36,16 @@ const EXIT_POLL_MS = 100
 
 export class ChangeObserver {
   readonly #options: ObserverOptions
-  readonly #clusterId: string | undefined
   readonly #isAskedDeparting: boolean
-  #members: readonly JsonObject[]
+  #members: readonly MemberStatus[]
   /** The member that answered last, or the node at `--url`. It is asked first. */
-  #current: JsonObject | NodeClient | null = null
+  #current: MemberStatus | NodeClient | null = null
 
   constructor(options: ObserverOptions) {
     const asked = askedIn(options.cluster)
     this.#options = options
-    this.#clusterId = textAt(options.cluster, 'id') ?? undefined
-    this.#isAskedDeparting = asked !== undefined && options.departing.includes(nameOf(asked))
-    this.#members = objectsAt(options.cluster, 'members')
+    this.#isAskedDeparting = asked !== undefined && options.departing.includes(asked.name)
+    this.#members = options.cluster.members
   }
 
   /**
@@ -55,7 +54,7 @@ export class ChangeObserver {
    */
   async observe(): Promise<Observation> {
     const { node, departing } = this.#options
-    const staying = this.#isAskedDeparting ? this.#members.filter((one) => !departing.includes(nameOf(one))) : []
+    const staying = this.#isAskedDeparting ? this.#members.filter((one) => !departing.includes(one.name)) : []
     const failed: Observation[] = []
     for (const source of new Set([this.#current ?? [], staying, node].flat())) {
       const observation = await ('origin' in source ? this.#ask(source) : this.#askMember(source))
@@ -79,24 +78,24 @@ export class ChangeObserver {
     if (!this.#isAskedDeparting) return
     const giveUpAt = performance.now() + EXIT_WAIT_MS
     while (performance.now() < giveUpAt) {
-      const health = await node.lookUp('/healthz', 'node')
-      if (health === null || !departing.includes(textAt(health, 'node') ?? '')) return
+      const health = await node.lookUp('/healthz', BODY.health)
+      if (health === null || !departing.includes(health.node)) return
       await delay(EXIT_POLL_MS)
     }
   }
 
   async #ask(node: NodeClient): Promise<Observation> {
-    const headers = { 'expect-cluster': this.#clusterId }
+    const headers = { 'expect-cluster': this.#options.cluster.id }
     const answer = await node.ask('GET', '/v1/transfers', { headers, timeoutMs: ANSWER_TIMEOUT_MS }).catch(asResult)
     if (answer instanceof NoAnswerError) return { type: 'silent', error: answer }
     if (hasOutageStatus(answer))
       return isFromNode(answer) ? { type: 'not-ready' } : { type: 'silent', error: failure(answer) }
-    const transfers = expectJson(answer, 'nodes')
+    const transfers = expectJson(answer, BODY.transfers)
     // Refresh the member list, because a joining node may be the only member that stays.
     const known = this.#members.map(nameOf)
     if (this.#isAskedDeparting && namesIn(transfers).some((name) => !known.includes(name))) {
-      const cluster = await node.lookUp('/v1/cluster', 'members')
-      if (cluster !== null) this.#members = objectsAt(cluster, 'members')
+      const cluster = await node.lookUp('/v1/cluster', BODY.cluster)
+      if (cluster !== null) this.#members = cluster.members
     }
     return { type: 'transfers', transfers }
   }
@@ -105,12 +104,12 @@ export class ChangeObserver {
    * Asks a member at its advertised address, and returns null if it does not answer. From this machine the address may
    * lead to an unrelated server, so the token is sent only after the cluster's fingerprint has matched.
    */
-  async #askMember(member: JsonObject): Promise<Observation | null> {
-    const { node, flags, io } = this.#options
+  async #askMember(member: MemberStatus): Promise<Observation | null> {
+    const { node, flags, io, cluster } = this.#options
     const memberFlags = { ...flags, ...addressOf(member, flags, node.origin) }
     try {
-      const health = await withNode({ ...memberFlags, token: '' }, io, (one) => one.lookUp('/healthz', 'node'))
-      if (health?.get('clusterFingerprint') !== fingerprintOf(this.#clusterId ?? '')) return null
+      const health = await withNode({ ...memberFlags, token: '' }, io, (one) => one.lookUp('/healthz', BODY.health))
+      if (health?.clusterFingerprint !== fingerprintOf(cluster.id)) return null
       const observation = await withNode(memberFlags, io, (one) => this.#ask(one))
       return observation.type === 'silent' ? null : observation
     } catch (error) {

@@ -3,7 +3,8 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { CommandError } from '../../command/exit-status.ts'
-import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
+import type { Pace, TransfersStatus } from '../../../support/schemas/status.ts'
 import { counted, escapeText } from '../../command/text.ts'
 import { awaitedNodes, departingIn, type Goal, GoalTracker, silentIn } from './change-goal.ts'
 import { ChangeObserver, type ObserverOptions } from './change-observer.ts'
@@ -50,7 +51,7 @@ export async function followChange(
       const { transfers } = observation
       const { fraction, text, isOver } = stateOf(transfers, goal)
       tracker.note(transfers)
-      const whyMissed = await tracker.whyMissed(transfers, isOver, () => node.lookUp('/v1/cluster', 'members'))
+      const whyMissed = await tracker.whyMissed(transfers, isOver, () => node.lookUp('/v1/cluster', BODY.cluster))
       if (whyMissed !== null) {
         missedSince ??= performance.now()
         if (performance.now() - missedSince >= SPREAD_MS) throw new CommandError(escapeText(whyMissed))
@@ -59,7 +60,7 @@ export async function followChange(
       missedSince = null
       if (isOver) break
 
-      for (const warning of new Set(textsAt(transfers, 'warnings')).difference(warned)) {
+      for (const warning of new Set(transfers.warnings).difference(warned)) {
         // On a terminal, the cursor is at the end of the progress line.
         if (io.stderr.isTTY) io.stderr.write('\n')
         warn(io, warning)
@@ -73,53 +74,40 @@ export async function followChange(
   await observer.awaitExit()
 }
 
-function stateOf(
-  transfers: JsonObject,
-  goal: Goal,
-): {
-  readonly fraction: number | null
-  readonly text: string
-  readonly isOver: boolean
-} {
-  const change = transfers.get('change')
+function stateOf(transfers: TransfersStatus, goal: Goal): { fraction: number | null; text: string; isOver: boolean } {
+  const { change } = transfers
   const awaited = awaitedNodes(transfers, goal)
   let open = 0
   let done = 0
   let leaving = 0
   const bootstrapping: string[] = []
   const silent = silentIn(transfers)
-  for (const one of objectsAt(transfers, 'nodes')) {
-    const progress = one.get('progress')
-    const of = (name: string): number => numberAt(jsonObject(progress), name) ?? 0
-    open += of('open')
-    done += of('done')
-    leaving += of('leaving')
-    if (of('open') > 0) {
-      const partitions = `${of('done')}/${counted(of('done') + of('open'), 'partition replica')}`
-      const pace = paceInWords(jsonObject(jsonObject(progress).get('pace')))
-      bootstrapping.push(`${textAt(one, 'node')} ${partitions}, ${formatSize(of('bytes'))}${pace}`)
-    }
+  for (const { node, progress } of transfers.nodes) {
+    if (progress === null) continue
+    open += progress.open
+    done += progress.done
+    leaving += progress.leaving
+    if (progress.open === 0) continue
+    const partitions = `${progress.done}/${counted(progress.done + progress.open, 'partition replica')}`
+    bootstrapping.push(`${node} ${partitions}, ${formatSize(progress.bytes)}${paceInWords(progress.pace)}`)
   }
-  const isInProgress = change !== null && change !== undefined
   const text =
     bootstrapping.length > 0
       ? bootstrapping.join('; ')
-      : isInProgress
-        ? `waiting for ${textsAt(jsonObject(change), 'waitingFor').join(', ')}`
+      : change !== null
+        ? `waiting for ${change.waitingFor.join(', ')}`
         : awaited.length > 0
           ? `waiting for ${awaited.join(', ')} to be started with --join`
           : silent.length > 0
             ? `waiting for ${silent.join(', ')} to answer: start what is down, or use "quorate cluster remove" if it is gone for good`
             : 'dropping the replicas that have moved'
   const fraction = open + done === 0 ? null : done / (open + done)
-  return { fraction, text, isOver: !isInProgress && awaited.length + silent.length + open + leaving === 0 }
+  return { fraction, text, isOver: change === null && awaited.length + silent.length + open + leaving === 0 }
 }
 
 /** Describes a member's transfer rate and remaining time. Empty while no data arrives, or if it reports no rate. */
-function paceInWords(pace: JsonObject): string {
-  const bytesPerSecond = numberAt(pace, 'bytesPerSecond') ?? 0
-  if (bytesPerSecond === 0) return ''
-  const rate = ` at ${formatSize(bytesPerSecond)}/s`
-  const secondsLeft = numberAt(pace, 'secondsLeft') ?? null
-  return secondsLeft === null ? rate : `${rate}, about ${formatAge(1000 * secondsLeft)} left`
+function paceInWords(pace: Pace | undefined): string {
+  if (!pace?.bytesPerSecond) return ''
+  const rate = ` at ${formatSize(pace.bytesPerSecond)}/s`
+  return pace.secondsLeft === null ? rate : `${rate}, about ${formatAge(1000 * pace.secondsLeft)} left`
 }

@@ -6,16 +6,17 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
-import { expectJson, failure, hasOutageStatus, isFromNode, jsonBody } from '../../command/answers.ts'
+import { bodyIn, expectJson, failure, hasOutageStatus, isFromNode, problemIn } from '../../command/answers.ts'
 import { CommandError, EXIT, NoAnswerError } from '../../command/exit-status.ts'
-import { jsonObject, type JsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
+import type { ClusterStatus, MemberReport, MemberStatus } from '../../../support/schemas/status.ts'
 import { counted, escapeText } from '../../command/text.ts'
 import { LOOKUP_TIMEOUT_MS, type NodeClient } from '../connection/node-client.ts'
 import { type NodeFlags, withNode } from '../connection/node-command.ts'
 import { type CommandIo, printJson, printStatus } from '../terminal/command-io.ts'
 import { startProgress } from '../terminal/progress.ts'
-import { addressOf, nameOf } from './named-members.ts'
-import { type MemberReport, OVERVIEW, reportsIn, totalOf } from './overview.ts'
+import { addressOf } from './members.ts'
+import { heldBy, OVERVIEW, reportsIn, totalOf } from './overview.ts'
 
 interface Context {
   readonly node: NodeClient
@@ -76,61 +77,59 @@ async function obstaclesNow(context: Context): Promise<readonly string[]> {
   const answer = await node.ask('GET', OVERVIEW, { timeoutMs: LOOKUP_TIMEOUT_MS })
   if (hasOutageStatus(answer)) {
     if (!isFromNode(answer)) throw new NoAnswerError(node.origin, failure(answer).message)
-    return [`the node at ${node.origin} is not ready: ${textAt(jsonObject(jsonBody(answer)), 'detail')}`]
+    return [`the node at ${node.origin} is not ready: ${problemIn(answer)?.detail}`]
   }
-  const overview = expectJson(answer, 'reports', node.isJson)
-  const cluster = jsonObject(overview.get('cluster'))
+  const overview = expectJson(answer, BODY.overview, node.isJson)
+  const { cluster } = overview
   const reports = reportsIn(overview)
   const reported = [...obstaclesOfMembers(reports), ...obstaclesOfChanges(cluster)]
-  if (reported.length > 0 || reports.every(({ state }) => state?.isComplete)) return reported
+  if (reported.length > 0 || reports.every(({ complete }) => complete)) return reported
 
   // The member behind `--url` need not be reachable at the address that it advertises.
-  const readyHere = (await node.lookUp(READINESS, 'node'))?.get('node')
-  const others = objectsAt(cluster, 'members').filter((member) => nameOf(member) !== readyHere)
-  const probed = await Promise.all(others.map((member) => probe(context, member, textAt(cluster, 'id') ?? '')))
+  const readyHere = (await node.lookUp(READINESS, BODY.readiness))?.node
+  const others = cluster.members.filter((member) => member.name !== readyHere)
+  const probed = await Promise.all(others.map((member) => probe(context, member, cluster.id)))
   return probed.filter((obstacle) => obstacle !== null)
 }
 
 function* obstaclesOfMembers(reports: readonly MemberReport[]): Generator<string> {
-  const silent = reports.filter(({ state }) => state === null).map(({ name }) => name)
+  const silent = reports.filter(({ vitals }) => vitals === null).map(({ name }) => name)
   if (silent.length > 0) yield `${silent.join(', ')} did not answer`
-  for (const { name, state } of reports) {
-    if (state === null) continue
-    const unreached = state.unreachable.filter((other) => !silent.includes(other))
+  for (const { name, vitals, progress, complete } of reports) {
+    if (vitals === null || progress === null) continue
+    const unreached = vitals.unreachable.filter((other) => !silent.includes(other))
     if (unreached.length > 0) yield `${name} does not reach ${unreached.join(', ')}`
-    if (state.notReady !== null) yield `${name} is not ready: ${state.notReady}`
-    if (state.incoming > 0 || state.isComplete === false) yield `${name} is still receiving data`
-    if (state.outgoing > 0) yield `${name} is still handing over data`
+    if (vitals.notReady !== null) yield `${name} is not ready: ${vitals.notReady}`
+    if (progress.open > 0 || complete === false) yield `${name} is still receiving data`
+    if (progress.leaving > 0) yield `${name} is still handing over data`
   }
-  const held = reports.flatMap(({ state }) => state?.hints ?? [])
-  for (const [target, parts] of Map.groupBy(held, ({ node }) => node))
+  for (const [target, parts] of Map.groupBy(reports.flatMap(heldBy), ({ node }) => node))
     yield `${target} has yet to receive ${counted(totalOf(parts).hints, 'hint')}`
 }
 
-function* obstaclesOfChanges(cluster: JsonObject): Generator<string> {
-  if (cluster.get('change') !== null) {
-    const awaited = textsAt(jsonObject(cluster.get('change')), 'waitingFor')
+function* obstaclesOfChanges(cluster: ClusterStatus): Generator<string> {
+  if (cluster.change !== null) {
+    const awaited = cluster.change.waitingFor
     yield `a membership change is running${awaited.length > 0 ? `, and waits for ${awaited.join(', ')}` : ''}`
   }
-  for (const pending of objectsAt(cluster, 'replacements'))
-    yield `the replacement of ${textAt(pending, 'member')} by ${textAt(pending, 'with')} is pending`
+  for (const pending of cluster.replacements) yield `the replacement of ${pending.member} by ${pending.with} is pending`
 }
 
 /**
  * Asks a member at its advertised address whether it is ready and complete, and returns the obstacle if there is one.
  * From this machine the address may lead to an unrelated server, so the probe checks who answers, and sends no token.
  */
-function probe({ node, flags, io }: Context, member: JsonObject, clusterId: string): Promise<string | null> {
-  const name = nameOf(member)
+function probe({ node, flags, io }: Context, member: MemberStatus, clusterId: string): Promise<string | null> {
+  const { name } = member
   return withNode({ ...flags, ...addressOf(member, flags, node.origin), token: '' }, io, async (direct) => {
     const limit = { timeoutMs: LOOKUP_TIMEOUT_MS }
     const unknown = `${name} does not answer at ${direct.origin} from this machine, so it may be incomplete`
     try {
-      const health = jsonObject(jsonBody(await direct.ask('GET', '/healthz', limit)))
-      if (health.get('node') !== name || health.get('clusterFingerprint') !== fingerprintOf(clusterId)) return unknown
+      const health = bodyIn(await direct.ask('GET', '/healthz', limit), BODY.health)
+      if (health?.node !== name || health.clusterFingerprint !== fingerprintOf(clusterId)) return unknown
       const readiness = await direct.ask('GET', READINESS, limit)
       if (readiness.status === 200) return null
-      return `${name} is not ready: ${textAt(jsonObject(jsonBody(readiness)), 'detail') ?? readiness.status}`
+      return `${name} is not ready: ${problemIn(readiness)?.detail ?? readiness.status}`
     } catch (error) {
       if (isSilence(error)) return unknown
       throw error

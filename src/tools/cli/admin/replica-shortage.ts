@@ -2,7 +2,8 @@
 // and its quorums shrink with them. The lookups here are advisory: if one fails, the command that changed something
 // still succeeds.
 
-import { listAt, numberAt, textAt, textsAt, jsonObject, objectsAt, type JsonObject } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
+import type { MemberPlan } from '../../../support/schemas/status.ts'
 import { counted, quote } from '../../command/text.ts'
 import { DEFAULT_BUCKET } from '../../../core/membership/bucket-settings.ts'
 import { warn, type CommandIo } from '../terminal/command-io.ts'
@@ -11,18 +12,16 @@ import type { NodeClient } from '../connection/node-client.ts'
 const BUCKETS_NAMED_MAX = 10
 
 /** `plan` is a node's answer to a membership change, or to the plan of one. */
-export async function warnAfterChange(node: NodeClient, io: CommandIo, plan: JsonObject): Promise<void> {
+export async function warnAfterChange(node: NodeClient, io: CommandIo, plan: MemberPlan): Promise<void> {
   // With fewer members than n, every member holds every partition, so this count is exact whenever it matters.
-  const members = objectsAt(plan, 'members').filter((member) => (numberAt(member, 'after') ?? 0) > 0).length
-  const factors = listAt(plan, 'replicationFactors').filter((n) => typeof n === 'number')
-  const largest = Math.max(DEFAULT_BUCKET.n, ...factors)
+  const members = plan.members.filter((member) => member.after > 0).length
+  const largest = Math.max(DEFAULT_BUCKET.n, ...plan.replicationFactors)
   if (members >= largest) return
 
-  const listing = await node.lookUp('/v1/buckets', 'buckets')
-  const configured = objectsAt(listing ?? jsonObject(null), 'buckets').flatMap((bucket) => {
-    const n = numberAt(settingsOf(bucket), 'n') ?? 0
-    return n > members ? [`bucket ${quote(textAt(bucket, 'name') ?? '?')} (n=${n})`] : []
-  })
+  const listing = await node.lookUp('/v1/buckets', BODY.buckets)
+  const configured = (listing?.buckets ?? [])
+    .filter(({ settings }) => settings.n > members)
+    .map(({ name, settings }) => `bucket ${quote(name)} (n=${settings.n})`)
   const affected = configured.slice(0, BUCKETS_NAMED_MAX)
   if (configured.length > BUCKETS_NAMED_MAX)
     affected.push(counted(configured.length - BUCKETS_NAMED_MAX, 'more bucket'))
@@ -32,16 +31,10 @@ export async function warnAfterChange(node: NodeClient, io: CommandIo, plan: Jso
 }
 
 export async function warnAboutBucket(node: NodeClient, io: CommandIo, bucket: string, n: number): Promise<void> {
-  const cluster = await node.lookUp('/v1/cluster', 'members')
+  const cluster = await node.lookUp('/v1/cluster', BODY.cluster)
   if (cluster === null) return
-  const leaving = textsAt(jsonObject(cluster.get('change')), 'leaving')
-  const members = objectsAt(cluster, 'members').filter((one) => !leaving.includes(textAt(one, 'name') ?? '')).length
+  const members = cluster.members.filter(({ name }) => !cluster.change?.leaving.includes(name)).length
   if (members < n) warn(io, `the cluster has ${shortage(members, `bucket ${quote(bucket)} (n=${n})`)}`)
-}
-
-/** The settings of an entry in the bucket listing. */
-export function settingsOf(bucket: JsonObject): JsonObject {
-  return jsonObject(bucket.get('settings'))
 }
 
 function shortage(members: number, buckets: string): string {

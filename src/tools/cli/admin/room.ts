@@ -1,26 +1,17 @@
-// Reads the shortages of room in a node's plan, and checks the leaves of several members together.
+// Checks whether there is room for the leaves of several members together.
 
 import { membersIn, roomRefusal, type Shortage } from '../../../core/removal/room.ts'
 import { PROBLEM_TYPE_PREFIX } from '../../../clients/client/transport/http.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
-import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
 import { escapeText } from '../../command/text.ts'
 import type { NodeClient } from '../connection/node-client.ts'
 
-export function shortagesOf(plan: JsonObject): Shortage[] {
-  return objectsAt(plan, 'lacksRoom').map((one) => ({
-    member: textAt(one, 'member') ?? '?',
-    resource: textAt(one, 'resource') === 'memory' ? 'memory' : 'disk',
-    bytes: numberAt(one, 'bytes') ?? 0,
-  }))
-}
-
 /** Throws if the members that stay have no room for the data of all those that leave. Returns false without a plan. */
 export async function checkRoomForLeaves(node: NodeClient, leave: readonly string[]): Promise<boolean> {
-  const plan = await node.askJson('POST', '/v1/cluster/plan', 'members', { json: { leave } }).catch(ignoreRefusal)
+  const plan = await node.askJson('POST', '/v1/cluster/plan', BODY.plan, { json: { leave } }).catch(ignoreRefusal)
   if (plan === null) return false
-  const shortages = shortagesOf(plan)
-  if (shortages.length > 0) throw noRoom(shortages, node.isJson)
+  if (plan.lacksRoom.length > 0) throw noRoom(plan.lacksRoom, node.isJson)
   return true
 }
 

@@ -5,8 +5,9 @@ import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
 import type { Credentials } from '../../command/credentials.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
-import { type JsonObject, objectsAt, textAt } from '../../command/json-object.ts'
-import { addressOf, askedIn, nameOf } from '../admin/named-members.ts'
+import { BODY, type ShownSettings } from '../../command/bodies.ts'
+import type { ClusterStatus, MemberStatus } from '../../../support/schemas/status.ts'
+import { addressOf, askedIn, nameOf } from '../admin/members.ts'
 import { LOOKUP_TIMEOUT_MS, NodeClient } from '../connection/node-client.ts'
 
 export interface Coordinators {
@@ -14,14 +15,14 @@ export interface Coordinators {
   readonly nodes: readonly NodeClient[]
   /** The names of the members for which no address works. */
   readonly unreached: readonly string[]
-  readonly bucketSettings: JsonObject
+  readonly bucketSettings: ShownSettings
 }
 
 /** An address from `--url`, with its answers. */
 interface Seed {
   readonly origin: string
-  readonly cluster: JsonObject
-  readonly bucketSettings: JsonObject
+  readonly cluster: ClusterStatus
+  readonly bucketSettings: ShownSettings
 }
 
 export async function findCoordinators(
@@ -33,16 +34,16 @@ export async function findCoordinators(
   const seeds = asked.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
   const [first] = seeds
   if (first === undefined) throw asked.find((result) => result.status === 'rejected')?.reason
-  const stranger = seeds.find(({ cluster }) => cluster.get('id') !== first.cluster.get('id'))
+  const stranger = seeds.find(({ cluster }) => cluster.id !== first.cluster.id)
   if (stranger)
     throw new UsageError(`${first.origin} and ${stranger.origin} belong to different clusters; give one's nodes`)
 
-  const members = objectsAt(first.cluster, 'members')
-  const connect = async (member: JsonObject): Promise<NodeClient | null> => {
+  const { members } = first.cluster
+  const connect = async (member: MemberStatus): Promise<NodeClient | null> => {
     const { url, tlsName } = addressOf(member, credentials, first.origin)
     const forMember = { ...credentials, tlsName }
-    if (await isServing(nameOf(member), url, forMember, first)) return new NodeClient(url, forMember)
-    const seed = seeds.find(({ cluster }) => askedIn(cluster)?.get('name') === nameOf(member))
+    if (await isServing(member.name, url, forMember, first)) return new NodeClient(url, forMember)
+    const seed = seeds.find(({ cluster }) => askedIn(cluster)?.name === member.name)
     return seed === undefined ? null : new NodeClient(seed.origin, credentials)
   }
   const found = await Promise.all(members.map(connect))
@@ -55,8 +56,8 @@ export async function findCoordinators(
 async function askSeed(origin: string, credentials: Credentials, bucket: string): Promise<Seed> {
   await using node = new NodeClient(origin, credentials)
   const options = { timeoutMs: 2 * LOOKUP_TIMEOUT_MS }
-  const bucketSettings = await node.askJson('GET', bucketPath(bucket), 'conflict', options)
-  return { origin, bucketSettings, cluster: await node.askJson('GET', '/v1/cluster', 'members', options) }
+  const bucketSettings = await node.askJson('GET', bucketPath(bucket), BODY.settings, options)
+  return { origin, bucketSettings, cluster: await node.askJson('GET', '/v1/cluster', BODY.cluster, options) }
 }
 
 /**
@@ -68,7 +69,10 @@ async function isServing(member: string, url: string, credentials: Credentials, 
   if (!URL.canParse(url) || (seed.origin.startsWith('https:') && !url.startsWith('https:'))) return false
   const { token: _, ...anonymous } = credentials
   await using node = new NodeClient(url, anonymous)
-  const [health, readiness] = await Promise.all([node.lookUp('/healthz', 'node'), node.lookUp('/readyz', 'node')])
-  const fingerprint = fingerprintOf(textAt(seed.cluster, 'id') ?? '')
-  return readiness !== null && health?.get('clusterFingerprint') === fingerprint && health.get('node') === member
+  const [health, readiness] = await Promise.all([
+    node.lookUp('/healthz', BODY.health),
+    node.lookUp('/readyz', BODY.readiness),
+  ])
+  const fingerprint = fingerprintOf(seed.cluster.id)
+  return readiness !== null && health?.clusterFingerprint === fingerprint && health.node === member
 }

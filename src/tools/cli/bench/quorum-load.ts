@@ -10,9 +10,9 @@
 import { randomBytes, randomInt } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { kvPath } from '../../../clients/client/transport/http.ts'
-import { type Answer, failure, isFromNode, jsonBody } from '../../command/answers.ts'
+import { type Answer, failure, isFromNode, jsonBody, problemIn } from '../../command/answers.ts'
 import { type CommandError, NoAnswerError } from '../../command/exit-status.ts'
-import { jsonObject, objectsAt, textAt } from '../../command/json-object.ts'
+import { jsonObject, objectsAt } from '../../command/json-object.ts'
 import {
   deleteKeys,
   FAILURE_PAUSE_MS,
@@ -200,7 +200,7 @@ export class QuorumLoad implements Load<QuorumResult> {
     const sentAt = performance.now()
     try {
       const answer = await node.ask(method, key.path, { ...options, headers, timeoutMs: ANSWER_TIMEOUT_MS })
-      const isSuccess = isFromNode(answer) && (answer.status < 400 || problemField(answer, 'code') === 'not-found')
+      const isSuccess = isFromNode(answer) && (answer.status < 400 || problemIn(answer)?.code === 'not-found')
       if (isSuccess) {
         recorder.recordSuccess(performance.now() - sentAt, answer)
         this.#lastAnswering = node
@@ -239,12 +239,8 @@ function resultOf({ r, w, reads, writes, stale }: Pair): PairResult {
   }
 }
 
-function problemField(answer: Answer, name: string): string | null {
-  return textAt(jsonObject(jsonBody(answer)), name)
-}
-
 function mayBeApplied(failed: Outcome): boolean {
-  return failed instanceof NoAnswerError || (failed.status >= 500 && problemField(failed, 'outcome') !== 'not-applied')
+  return failed instanceof NoAnswerError || (failed.status >= 500 && problemIn(failed)?.outcome !== 'not-applied')
 }
 
 /** The rounds whose writes a read returned. */

@@ -1,6 +1,5 @@
 // What `quorate bench --quorums` prints: its table, and warnings about setups in which the results mean less.
 
-import { numberAt, textAt } from '../../command/json-object.ts'
 import { type CommandIo, print, warn } from '../terminal/command-io.ts'
 import type { Coordinators } from './coordinators.ts'
 import { type Cell, printTable } from '../terminal/display.ts'
@@ -9,7 +8,7 @@ import type { NamedLevel, PairResult } from './quorum-load.ts'
 
 /** The effective N: the bucket's `n`, or the number of members if that is lower. */
 export function replicasOf({ nodes, unreached, bucketSettings }: Coordinators): number {
-  return Math.min(numberAt(bucketSettings, 'n') ?? Infinity, nodes.length + unreached.length)
+  return Math.min(bucketSettings.n, nodes.length + unreached.length)
 }
 
 export function warnOfSetup(io: CommandIo, found: Coordinators): void {
@@ -21,9 +20,9 @@ export function warnOfSetup(io: CommandIo, found: Coordinators): void {
     )
   if (replicasOf(found) === 1) warn(io, 'each key has one replica, so one, quorum and all are the same')
   else if (nodes.length === 1) warn(io, 'reads go through the same address as their writes, which hides stale reads')
-  if (textAt(bucketSettings, 'conflict') === 'atomic')
+  if (bucketSettings.conflict === 'atomic')
     warn(io, 'an atomic bucket uses a majority whatever R and W are; choose a siblings or lww bucket with --bucket')
-  if (bucketSettings.get('eviction') === true) warn(io, 'this bucket is a cache, so an evicted value counts as stale')
+  if (bucketSettings.eviction) warn(io, 'this bucket is a cache, so an evicted value counts as stale')
 }
 
 export interface QuorumRow extends PairResult {
@@ -32,7 +31,7 @@ export interface QuorumRow extends PairResult {
 }
 
 export function rowOf(pair: PairResult, found: Coordinators): QuorumRow {
-  const isAtomic = textAt(found.bucketSettings, 'conflict') === 'atomic'
+  const isAtomic = found.bucketSettings.conflict === 'atomic'
   return { ...pair, canBeStale: !isAtomic && !overlaps(pair, replicasOf(found)) }
 }
 

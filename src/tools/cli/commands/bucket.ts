@@ -5,7 +5,7 @@ import { type Command, Option } from 'commander'
 import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson, failure } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
-import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
+import { BODY, type ShownSettings } from '../../command/bodies.ts'
 import { quote } from '../../command/text.ts'
 import {
   placeOfValues,
@@ -28,7 +28,7 @@ import { printFacts, printTable, type Cell } from '../terminal/display.ts'
 import { collectOffering, oneOf } from '../arguments/flag-values.ts'
 import type { NodeClient } from '../connection/node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../connection/node-command.ts'
-import { settingsOf, warnAboutBucket } from '../admin/replica-shortage.ts'
+import { warnAboutBucket } from '../admin/replica-shortage.ts'
 
 /** These are subcommands in other tools, but would be taken for bucket names here. */
 const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop|clear)$/
@@ -115,11 +115,11 @@ async function applyFile(command: Command, io: CommandIo, path: string, dryRun: 
 
 async function showBucket(node: NodeClient, io: CommandIo, bucket: string): Promise<void> {
   const answer = await node.ask('GET', bucketPath(bucket))
-  await showSettings(node, io, expectJson(answer, 'n', node.isJson))
+  await showSettings(node, io, expectJson(answer, BODY.settings, node.isJson))
   // A node answers with the defaults for any name, even a mistyped one. Only its listing shows whether the bucket is
   // configured.
-  const listing = await node.lookUp('/v1/buckets', 'buckets')
-  if (listing === null || objectsAt(listing, 'buckets').some((one) => nameOf(one) === bucket)) return
+  const listing = await node.lookUp('/v1/buckets', BODY.buckets)
+  if (listing === null || listing.buckets.some((one) => one.name === bucket)) return
   const defaults = `the bucket ${quote(bucket)} has no settings of its own, so these are the defaults`
   printStatus(io, `${defaults}; ${aboutFirstWrite(answer.headers.get('quorate-new-buckets'))}`)
 }
@@ -135,9 +135,9 @@ function aboutFirstWrite(policy: string | undefined): string {
 }
 
 async function configureBucket(node: NodeClient, io: CommandIo, bucket: string, changes: object): Promise<void> {
-  const settings = await node.askJson('PUT', bucketPath(bucket), 'n', { json: changes })
+  const settings = await node.askJson('PUT', bucketPath(bucket), BODY.settings, { json: changes })
   await showSettings(node, io, settings)
-  await warnAboutBucket(node, io, bucket, numberAt(settings, 'n') ?? 0)
+  await warnAboutBucket(node, io, bucket, settings.n)
 }
 
 async function dropKeys(
@@ -165,47 +165,42 @@ async function dropKeys(
 }
 
 async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promise<void> {
-  const body = await node.askJson('GET', all ? '/v1/buckets?all=true' : '/v1/buckets', 'buckets')
-  if (node.isJson) return printJson(io, Object.fromEntries(body))
-  const buckets = objectsAt(body, 'buckets')
-  const hasEviction = buckets.some((one) => settingsOf(one).get('eviction') === true)
+  const body = await node.askJson('GET', all ? '/v1/buckets?all=true' : '/v1/buckets', BODY.buckets)
+  if (node.isJson) return printJson(io, body)
+  const { buckets } = body
+  const hasEviction = buckets.some((one) => one.settings.eviction)
   const listed = settingsWhere(({ isListed = true }) => isListed).filter((name) =>
     SETTINGS[name].group === 'cache'
       ? hasEviction
-      : SETTINGS[name].group === 'basic' || buckets.some((one) => settingsOf(one).has(name)),
+      : SETTINGS[name].group === 'basic' || buckets.some((one) => name in one.settings),
   )
   const rows = buckets.map((one) => {
-    const settings = withValues(settingsOf(one))
-    return [nameOf(one), ...listed.map((name) => cell(settings.get(name)))]
+    const settings = withValues(one.settings)
+    return [one.name, ...listed.map((name) => cell(settings[name]))]
   })
   await printTable(io, ['bucket', ...listed], rows)
-  if (body.get('more') === true) warn(io, 'there are more unconfigured buckets than a node lists')
+  if (body.more) warn(io, 'there are more unconfigured buckets than a node lists')
   if (!all) {
     const shown = rows.length === 0 ? 'no bucket is configured' : 'only configured buckets are listed'
     printStatus(io, `${shown}; --all adds those that a first write made, which use the default settings`)
   } else if (rows.length === 0) printStatus(io, 'no bucket is configured or holds keys')
 }
 
-function nameOf(bucket: JsonObject): string | null {
-  return textAt(bucket, 'name')
-}
-
-function showSettings(node: NodeClient, io: CommandIo, settings: JsonObject): Promise<void> {
+function showSettings(node: NodeClient, io: CommandIo, settings: ShownSettings): Promise<void> {
   if (node.isJson) {
     // A program may send the settings back to a node, which refuses unknown fields.
-    const fields = Object.fromEntries(settings)
-    return io.result.hold(fields, (result) => printExactJson(io, result.warnings.length > 0 ? result : fields))
+    return io.result.hold(settings, (result) => printExactJson(io, result.warnings.length > 0 ? result : settings))
   }
-  const facts = [...withValues(settings)].map(([name, value]) => [name, cell(value)] as const)
+  const facts = Object.entries(withValues(settings)).map(([name, value]) => [name, cell(value)] as const)
   return printFacts(io, facts)
 }
 
 /**
  * Adds the setting `values` if it is `auto`. A node omits the setting both then and when values cannot move to disk.
  */
-function withValues(settings: JsonObject): JsonObject {
-  const all = withDefaults(Object.fromEntries(settings))
-  return placeOfValues(all) === 'auto' ? new Map([...settings, ['values', 'auto']]) : settings
+function withValues(settings: ShownSettings): ShownSettings {
+  const all = withDefaults(settings)
+  return placeOfValues(all) === 'auto' ? { ...settings, values: 'auto' } : settings
 }
 
 function cell(value: unknown): Cell {

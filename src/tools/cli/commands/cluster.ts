@@ -3,21 +3,29 @@
 
 import type { Command } from 'commander'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
-import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
+import type { ClusterStatus, MemberPlan, MemberStatus } from '../../../support/schemas/status.ts'
+import { type Finding, textOf } from '../../../core/findings.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { roomWarnings } from '../../../core/removal/room.ts'
 import { unquote } from '../../../support/config/units.ts'
 import type { Goal } from '../admin/change-goal.ts'
-import { noticesOf, printNotices } from '../admin/findings.ts'
-import { printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
+import { printJson, printStatus, styled, warn, type CommandIo } from '../terminal/command-io.ts'
 import { askerOf } from '../terminal/confirm.ts'
 import { formatAge, printTable, type Cell } from '../terminal/display.ts'
-import { findMember, isReachable } from '../admin/members.ts'
-import { askedIn, membersToLeave, nameOf, readCluster, warnOfSiblings } from '../admin/named-members.ts'
+import {
+  askedIn,
+  findMember,
+  isReachable,
+  membersToLeave,
+  nameOf,
+  readCluster,
+  warnOfSiblings,
+} from '../admin/members.ts'
 import type { NodeClient } from '../connection/node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
 import { warnAfterChange } from '../admin/replica-shortage.ts'
-import { checkRoomForLeaves, shortagesOf } from '../admin/room.ts'
+import { checkRoomForLeaves } from '../admin/room.ts'
 
 export function register(command: Command, io: CommandIo): void {
   const subcommand = (name: string, description: string): Command =>
@@ -72,12 +80,11 @@ export function register(command: Command, io: CommandIo): void {
       }
       const planned = await withNode(nodeFlags(plan), io, async (node) => {
         const answer = await change({ command: plan, node, io }, 'POST', '/v1/cluster/plan', body)
-        if (answer.get('needsForce') === true) warn(io, await refusalInWords(node, remove, replace.length > 0))
+        if (answer.needsForce) warn(io, await refusalInWords(node, remove, replace.length > 0))
         return answer
       })
-      const members = objectsAt(planned, 'members')
       for (const { name } of body.join) {
-        if (members.some((one) => textAt(one, 'name') === name && (numberAt(one, 'before') ?? 0) > 0))
+        if (planned.members.some((one) => one.name === name && one.before > 0))
           warn(io, `--join ${name} has no effect: it is a member already`)
       }
     })
@@ -122,9 +129,9 @@ export function register(command: Command, io: CommandIo): void {
     .argument('<member>', 'the member that was to be replaced')
     .action((member: string, _flags: unknown, cancel: Command) =>
       withNode(nodeFlags(cancel), io, async (node) => {
-        const plan = await node.askJson('DELETE', `${memberPath(member)}/replace`, 'members')
-        if (node.isJson) await printJson(io, Object.fromEntries(plan))
-        const cluster = await node.lookUp('/v1/cluster', 'members')
+        const plan = await node.askJson('DELETE', `${memberPath(member)}/replace`, BODY.plan)
+        if (node.isJson) await printJson(io, plan)
+        const cluster = await node.lookUp('/v1/cluster', BODY.cluster)
         printStatus(io, `the replacement of ${member} is cancelled${prospectOf(cluster, member)}`)
       }),
     )
@@ -165,14 +172,14 @@ function weightOf(flag: string, text: string): number {
 async function refusalInWords(node: NodeClient, removed: readonly string[], replaces: boolean): Promise<string> {
   const refused = 'this change would be refused as unsafe'
   if (removed.length === 0 && !replaces) return refused
-  const cluster = (await node.lookUp('/v1/cluster', 'members')) ?? jsonObject(null)
-  const running = objectsAt(cluster, 'members')
+  const cluster = await node.lookUp('/v1/cluster', BODY.cluster)
+  const running = (cluster?.members ?? [])
     .filter(isReachable)
     .map(nameOf)
     .filter((name) => removed.includes(name))
   if (running.length === 0)
     return `${refused}; start the members that are down. If they are gone for good, it needs --force, which loses the data that no other member has`
-  const when = jsonObject(cluster.get('change')).size > 0 ? 'once the running change has ended, ' : ''
+  const when = cluster?.change ? 'once the running change has ended, ' : ''
   return `${refused}; ${when}"quorate cluster leave ${running.join(' ')}" hands over the data first`
 }
 
@@ -181,14 +188,14 @@ async function refusalInWords(node: NodeClient, removed: readonly string[], repl
  * runs should leave instead. Throws if the user declines.
  */
 async function confirmRemoval(
-  cluster: JsonObject,
+  cluster: ClusterStatus,
   io: CommandIo,
   name: string,
   { force, yes }: Readonly<Record<'force' | 'yes', boolean>>,
 ): Promise<void> {
   const member = findMember(cluster, name)
   if (member === undefined || !isReachable(member)) return
-  const isJoining = textsAt(jsonObject(cluster.get('change')), 'joining').includes(name)
+  const isJoining = cluster.change?.joining.includes(name)
   const forced = ', but with --force it drops its replicas without a handover if the join ends first; leave out --force'
   const effect = isJoining
     ? `undoes its join${force ? forced : ''}`
@@ -199,71 +206,78 @@ async function confirmRemoval(
   throw new CommandError(`${escapeText(name)} was not removed`)
 }
 
-async function showStatus(io: CommandIo, cluster: JsonObject): Promise<void> {
+async function showStatus(io: CommandIo, cluster: ClusterStatus): Promise<void> {
   await showMembers(io, cluster)
-  printNotices(io, noticesOf(cluster))
+  printFindings(io, cluster.findings)
+}
+
+function printFindings(io: CommandIo, findings: readonly Finding[]): void {
+  for (const finding of findings) {
+    const { severity, code } = finding
+    const line = `${severity}: ${textOf(finding)} [${code}]`
+    if (severity !== 'critical' && severity !== 'warning') printStatus(io, line)
+    else {
+      io.result.addWarning(textOf(finding))
+      printStatus(io, styled(io.stderr, severity === 'critical' ? 'red' : 'yellow', line))
+    }
+  }
 }
 
 /** Implements `cluster --wait`: prints what is pending, waits until it has finished, and then shows the members. */
 async function showAtRest(context: Context): Promise<void> {
   const { node, io, cluster } = context
-  const notices = node.isJson ? [] : noticesOf(cluster)
-  printNotices(io, notices)
-  const shown = notices.map(({ text }) => text)
+  const findings = node.isJson ? [] : cluster.findings
+  printFindings(io, findings)
+  const shown = findings.map(textOf)
   await follow(context, { type: 'rest' }, shown)
-  const atRest = await node.lookUp('/v1/cluster', 'members')
+  const atRest = await node.lookUp('/v1/cluster', BODY.cluster)
   if (atRest === null) warn(io, `${node.origin} no longer answers, so these are the members from before the wait`)
   await present(node, io, atRest ?? cluster, async (_io, latest) => {
     await showMembers(io, latest)
-    printNotices(
-      io,
-      noticesOf(latest).filter(({ text }) => !shown.includes(text)),
-    )
+    const unseen = latest.findings.filter((finding) => !shown.includes(textOf(finding)))
+    printFindings(io, unseen)
   })
   printStatus(io, DONE)
 }
 
-async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
-  const hosts = Map.groupBy(objectsAt(cluster, 'members'), (member) => textAt(member, 'host') ?? textAt(member, 'name'))
+async function showMembers(io: CommandIo, cluster: ClusterStatus): Promise<void> {
+  const hosts = Map.groupBy(cluster.members, (member) => member.host)
   const members = [...hosts.values()].flat()
   const showsHosts = hosts.size < members.length
-  const showsLinks = members.some((member) => member.get('linkEncrypted') === true)
+  const showsLinks = members.some((member) => member.linkEncrypted)
   const rows = members.map((member) => [
-    ...(showsHosts ? [textAt(member, 'host')] : []),
-    textAt(member, 'name'),
+    ...(showsHosts ? [member.host] : []),
+    member.name,
     statusOf(member),
-    textAt(member, 'clientUrl')?.startsWith('https:') ? textAt(member, 'clientUrl') : textAt(member, 'clientAddress'),
-    textAt(member, 'peerAddress'),
-    textAt(member, 'zone'),
-    numberAt(member, 'weight'),
-    numberAt(member, 'ownedPartitions'),
-    textAt(member, 'status') === 'self' ? 'now' : formatAge(numberAt(member, 'lastHeartbeatMs')),
-    textAt(member, 'storage')?.slice(0, 8) ?? null,
-    textAt(member, 'version'),
+    member.clientUrl.startsWith('https:') ? member.clientUrl : member.clientAddress,
+    member.peerAddress,
+    member.zone,
+    member.weight,
+    member.ownedPartitions,
+    member.status === 'self' ? 'now' : formatAge(member.lastHeartbeatMs),
+    member.storage.slice(0, 8),
+    member.version,
     ...(showsLinks ? [linkOf(member)] : []),
   ])
   const head = [...(showsHosts ? ['host'] : []), ...HEAD, ...(showsLinks ? ['link'] : [])]
   await printTable(io, head, rows, showsHosts ? 2 : 1)
-  const id = textAt(cluster, 'id') ?? '?'
   printStatus(
     io,
-    `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${counted(members.length, 'member')}${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${counted(numberAt(cluster, 'partitions') ?? 0, 'partition')}`,
+    `cluster ${cluster.name} (${cluster.id}), ${counted(members.length, 'member')}${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${counted(cluster.partitions, 'partition')}`,
   )
 }
 
 /** What becomes of a member whose replacement has been cancelled, as far as the node shows it. */
-function prospectOf(cluster: JsonObject | null, name: string): string {
+function prospectOf(cluster: ClusterStatus | null, name: string): string {
   if (cluster === null) return ''
   const member = findMember(cluster, name)
   if (member === undefined) return ', but it is no longer a member'
-  if (textsAt(jsonObject(cluster.get('change')), 'leaving').includes(name))
-    return ', but another command makes it leave or removes it'
+  if (cluster.change?.leaving.includes(name)) return ', but another command makes it leave or removes it'
   return isReachable(member) ? ', and it stays a member' : ', and it stays a member, although it is unreachable'
 }
 
-function linkOf(member: JsonObject): Cell {
-  const isEncrypted = member.get('linkEncrypted')
-  return typeof isEncrypted === 'boolean' ? (isEncrypted ? 'encrypted' : 'plain') : null
+function linkOf({ linkEncrypted }: MemberStatus): Cell {
+  return linkEncrypted === null ? null : linkEncrypted ? 'encrypted' : 'plain'
 }
 
 interface Context {
@@ -271,7 +285,7 @@ interface Context {
   readonly node: NodeClient
   readonly io: CommandIo
   /** The node's answer to `GET /v1/cluster` before the change. */
-  readonly cluster: JsonObject
+  readonly cluster: ClusterStatus
 }
 
 function withMembers(
@@ -311,14 +325,14 @@ async function requestLeave(context: Context, named: readonly string[], force: t
  * The members that leave after a request that named none, according to the node's plan. Behind a load balancer, the
  * request may have reached a different member from the one that answered with `cluster`.
  */
-function leavingIn(plan: JsonObject, cluster: JsonObject): string[] {
+function leavingIn(plan: MemberPlan, cluster: ClusterStatus): string[] {
   const asked = askedIn(cluster)
-  const setOff = objectsAt(plan, 'setsOff').map((pending) => textAt(pending, 'member'))
-  const rows = objectsAt(plan, 'members').filter((row) => !setOff.includes(nameOf(row)))
-  const emptied = rows.filter((row) => numberAt(row, 'after') === 0).map(nameOf)
+  const setOff = plan.setsOff.map((pending) => pending.member)
+  const rows = plan.members.filter((row) => !setOff.includes(row.name))
+  const emptied = rows.filter((row) => row.after === 0).map(nameOf)
   if (asked === undefined) return emptied
-  const stays = rows.some((row) => nameOf(row) === nameOf(asked)) && !emptied.includes(nameOf(asked))
-  return stays ? emptied : [nameOf(asked)]
+  const stays = rows.some((row) => row.name === asked.name) && !emptied.includes(asked.name)
+  return stays ? emptied : [asked.name]
 }
 
 /**
@@ -330,13 +344,13 @@ async function change(
   method: 'POST' | 'PATCH',
   path: string,
   body: unknown,
-): Promise<JsonObject> {
-  const plan = await node.askJson(method, path, 'members', { json: body })
+): Promise<MemberPlan> {
+  const plan = await node.askJson(method, path, BODY.plan, { json: body })
   await present(node, io, plan, showPlan)
   await warnAfterChange(node, io, plan)
-  const aboutRoom = roomWarnings(shortagesOf(plan))
+  const aboutRoom = roomWarnings(plan.lacksRoom)
   // The wait prints the other warnings that still apply.
-  const others = isAwaited(command) ? [] : textsAt(plan, 'warnings').filter((text) => !aboutRoom.includes(text))
+  const others = isAwaited(command) ? [] : (plan.warnings ?? []).filter((text) => !aboutRoom.includes(text))
   for (const warning of isRoomChecked ? others : [...aboutRoom, ...others]) warn(io, warning)
   return plan
 }
@@ -354,37 +368,27 @@ async function follow({ command, ...rest }: Context, goal: Goal, shownWarnings?:
   await followChange({ ...rest, flags: nodeFlags(command) }, goal, shownWarnings)
 }
 
-async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
-  const rows = objectsAt(plan, 'members').map((member) => [
-    textAt(member, 'name'),
-    numberAt(member, 'before'),
-    numberAt(member, 'after'),
-  ])
+async function showPlan(io: CommandIo, plan: MemberPlan): Promise<void> {
+  const rows = plan.members.map((member) => [member.name, member.before, member.after])
   await printTable(io, ['name', 'replicas now', 'after'], rows)
-  const factors = plan.get('replicationFactors')
-  if (Array.isArray(factors) && factors.length > 1)
+  const { replicationFactors: factors, homesMoved: moved, homes: primaries, quorumsAtRisk: risk } = plan
+  if (factors.length > 1)
     printStatus(
       io,
       `each n places the partitions separately, so the replicas are summed over n = ${factors.join(', ')}`,
     )
-  const [moved = 0, primaries = 0, risk = 0] = ['homesMoved', 'homes', 'quorumsAtRisk'].map(
-    (name) => numberAt(plan, name) ?? 0,
-  )
   const lost = risk
-    ? `; ${counted(risk, 'partition')} would lose ${risk === 1 ? 'its' : 'their'} quorum without ${textsAt(plan, 'away').join(', ')}`
+    ? `; ${counted(risk, 'partition')} would lose ${risk === 1 ? 'its' : 'their'} quorum without ${plan.away.join(', ')}`
     : ''
   printStatus(io, `${moved} of ${counted(primaries, 'partition replica')} ${moved === 1 ? 'moves' : 'move'}${lost}`)
-  for (const pending of objectsAt(plan, 'setsOff')) printStatus(io, setOffInWords(pending))
-  const unsynced = textsAt(plan, 'unsynced').join(', ')
+  for (const pending of plan.setsOff) printStatus(io, setOffInWords(pending))
+  const unsynced = plan.unsynced.join(', ')
   if (unsynced !== '')
     printStatus(io, `not yet synced: ${unsynced}; until then, the latest writes may be left with only one copy`)
 }
 
-function setOffInWords(pending: JsonObject): string {
-  const member = textAt(pending, 'member')
-  const replacement = textAt(pending, 'with')
-  const effect =
-    textAt(pending, 'change') === 'remove' ? 'is removed without a handover' : 'hands over its data and leaves'
+function setOffInWords({ member, with: replacement, change: kind }: MemberPlan['setsOff'][number]): string {
+  const effect = kind === 'remove' ? 'is removed without a handover' : 'hands over its data and leaves'
   return `this also sets off the pending replacement of ${member} by ${replacement}: ${member} ${effect}`
 }
 
@@ -416,9 +420,8 @@ const COLOURS: Readonly<Record<string, 'red' | 'yellow'>> = {
   leaving: 'yellow',
 }
 
-function statusOf(member: JsonObject): Cell {
-  const status = textAt(member, 'status') ?? '?'
-  if (member.get('slow') === true) return { text: `${status} (slow)`, style: 'yellow' }
-  const isElsewhere = textAt(member, 'reachableFrom') === 'others'
+function statusOf({ status, slow, reachableFrom }: MemberStatus): Cell {
+  if (slow) return { text: `${status} (slow)`, style: 'yellow' }
+  const isElsewhere = reachableFrom === 'others'
   return { text: isElsewhere ? `${status} (others reach it)` : status, style: COLOURS[status] ?? 'green' }
 }

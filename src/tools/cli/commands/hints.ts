@@ -1,9 +1,10 @@
 // `quorate hints`: adds up the hinted writes that the members hold for replicas that were unreachable.
 
 import type { Command } from 'commander'
-import { numberAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
+import type { MemberReport } from '../../../support/schemas/status.ts'
 import { counted } from '../../command/text.ts'
-import { type HeldHints, type MemberReport, readOverview, reportsIn, totalOf } from '../admin/overview.ts'
+import { heldBy, type HeldHints, OVERVIEW, reportsIn, totalOf } from '../admin/overview.ts'
 import { printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
 import { type Cell, formatAge, formatSize, printTable } from '../terminal/display.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../connection/node-command.ts'
@@ -18,20 +19,21 @@ export function register(command: Command, io: CommandIo): void {
     .addHelpText('after', HELP)
     .action(() =>
       withNode(nodeFlags(command), io, async (node) => {
-        const reports = reportsIn(await readOverview(node))
-        const unreported = reports.filter(({ state }) => state === null).map(({ name }) => name)
+        const reports = reportsIn(await node.askJson('GET', OVERVIEW, BODY.overview))
+        const unreported = reports.filter(({ vitals }) => vitals === null).map(({ name }) => name)
         if (node.isJson) {
-          const bytesMax = numberAt(await node.askJson('GET', '/v1/hints', 'targets'), 'bytesMax')
-          await printJson(io, { ...sumOf(heldIn(reports)), bytesMax, members: reports.map(memberJson), unreported })
+          const { bytesMax } = await node.askJson('GET', '/v1/hints', BODY.hints)
+          await printJson(io, {
+            ...sumOf(reports.flatMap(heldBy)),
+            bytesMax,
+            members: reports.map(memberJson),
+            unreported,
+          })
         } else await showHints(io, reports)
         if (unreported.length > 0)
           warn(io, `the hints of these members are not counted, because they did not answer: ${unreported.join(', ')}`)
       }),
     )
-}
-
-function heldIn(reports: readonly MemberReport[]): HeldHints[] {
-  return reports.flatMap(({ state }) => state?.hints ?? [])
 }
 
 /** The totals, and those for each target. A target is `reachable` if all that hold hints for it reach it. */
@@ -45,15 +47,19 @@ function sumOf(held: readonly HeldHints[]): object {
   return { ...totalOf(held), targets }
 }
 
-function memberJson({ name, state }: MemberReport): object {
-  return { name, ...(state === null ? { hints: null, bytes: null, targets: null } : sumOf(state.hints)) }
+function memberJson(report: MemberReport): object {
+  return {
+    name: report.name,
+    ...(report.vitals === null ? { hints: null, bytes: null, targets: null } : sumOf(heldBy(report))),
+  }
 }
 
 async function showHints(io: CommandIo, reports: readonly MemberReport[]): Promise<void> {
-  const rows = reports.flatMap(({ name, state }): Cell[][] => {
-    if (state === null) return [[name, null, 'unknown', null, null, null]]
-    if (state.hints.length === 0) return [[name, null, 0, null, null, null]]
-    return state.hints.map((held) => [
+  const rows = reports.flatMap((report): Cell[][] => {
+    const { name, vitals } = report
+    if (vitals === null) return [[name, null, 'unknown', null, null, null]]
+    if (vitals.hints.length === 0) return [[name, null, 0, null, null, null]]
+    return heldBy(report).map((held) => [
       name,
       held.node,
       held.hints,
@@ -63,8 +69,8 @@ async function showHints(io: CommandIo, reports: readonly MemberReport[]): Promi
     ])
   })
   await printTable(io, ['member', 'for', 'hints', 'bytes', 'oldest', 'reachable'], rows, 2)
-  const { hints, bytes } = totalOf(heldIn(reports))
-  const answered = reports.filter(({ state }) => state !== null).length
+  const { hints, bytes } = totalOf(reports.flatMap(heldBy))
+  const answered = reports.filter(({ vitals }) => vitals !== null).length
   const members = `${answered < reports.length ? `${answered} of ` : ''}${counted(reports.length, 'member')}`
   printStatus(io, `${counted(hints, 'hint')}, ${formatSize(bytes)}, on ${members}`)
 }

@@ -5,13 +5,13 @@
 
 import { type Command, Option } from 'commander'
 import { CommandError } from '../../command/exit-status.ts'
-import { flagAt, jsonObject, numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
+import type { AcceptedLosses, MemberStatus, RepairOutcome, RepairStatus } from '../../../support/schemas/status.ts'
 import { counted, escapeText } from '../../command/text.ts'
 import { printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
 import { compact } from '../admin/compaction.ts'
-import { formatAge, formatSize, printFacts, printTable } from '../terminal/display.ts'
-import { isConnected } from '../admin/members.ts'
-import { askedIn, nameOf, readCluster } from '../admin/named-members.ts'
+import { type Cell, formatAge, formatSize, printFacts, printTable } from '../terminal/display.ts'
+import { askedIn, isConnected, nameOf, readCluster } from '../admin/members.ts'
 import type { NodeClient } from '../connection/node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
 import { awaitScrub, readValueStats, type ScrubResult } from '../admin/scrub-wait.ts'
@@ -41,16 +41,21 @@ export function register(command: Command, io: CommandIo): void {
     )
     .action(({ status, wait, acceptLoss, compact: compacts }: RepairFlags) =>
       withNode(nodeFlags(command), io, async (node) => {
-        if (status) return present(node, io, await node.askJson('GET', '/v1/repair', 'rounds'), showRepair)
+        if (status) return present(node, io, await node.askJson('GET', '/v1/repair', BODY.repair), showRepair)
         if (acceptLoss)
-          return present(node, io, await node.askJson('POST', '/v1/repair/accept-loss', 'accepted'), showAccepted)
+          return present(
+            node,
+            io,
+            await node.askJson('POST', '/v1/repair/accept-loss', BODY.acceptedLosses),
+            showAccepted,
+          )
         if (compacts) return compact(node, io)
         const before = wait ? await readValueStats(node) : null
         const round = await runRound(node)
         const { repair } = round
+        const { failed } = repair
         const scrub = before && (await awaitScrub(node, io, before))
-        await present(node, io, scrub ? new Map(repair).set('scrub', scrub) : repair, showRepair)
-        const failed = textsAt(repair, 'failed')
+        await present(node, io, scrub ? { ...repair, scrub } : repair, showRepair)
         if (failed.length > 0) throw new CommandError(`this round failed with ${escapeText(failed.join('; '))}`)
         reportSkipped(io, node.origin, round)
         if (scrub) checkScrub(scrub)
@@ -59,10 +64,10 @@ export function register(command: Command, io: CommandIo): void {
 }
 
 interface Round {
-  readonly repair: JsonObject
+  readonly repair: RepairOutcome
   /** The peers with which the node has finished a sync since the request. */
   readonly compared: readonly string[]
-  readonly skipped: readonly JsonObject[]
+  readonly skipped: readonly MemberStatus[]
 }
 
 /**
@@ -72,19 +77,17 @@ interface Round {
 async function runRound(node: NodeClient): Promise<Round> {
   const startedAt = performance.now()
   const request = async (): Promise<Round> => {
-    const repair = await node.askJson('POST', '/v1/repair', 'rounds', { timeoutMs: 0 })
+    const repair = await node.askJson('POST', '/v1/repair', BODY.repairOutcome, { timeoutMs: 0 })
     const elapsedMs = Math.ceil(performance.now() - startedAt)
-    const recent = objectsAt(repair, 'peers').filter((peer) => (numberAt(peer, 'lastRoundMs') ?? Infinity) <= elapsedMs)
-    const compared = recent.map((peer) => textAt(peer, 'node') ?? '?')
-    const isComplete = (numberAt(repair, 'oldestComparisonMs') ?? 0) <= elapsedMs
-    if (isComplete || textsAt(repair, 'failed').length > 0) return { repair, compared, skipped: [] }
+    const recent = repair.peers.filter((peer) => (peer.lastRoundMs ?? Infinity) <= elapsedMs)
+    const compared = recent.map((peer) => peer.node)
+    const isComplete = (repair.oldestComparisonMs ?? 0) <= elapsedMs
+    if (isComplete || repair.failed.length > 0) return { repair, compared, skipped: [] }
     // The answer does not list the members that the node has never synced with.
     const cluster = await readCluster(node)
     const self = askedIn(cluster)
-    const others = objectsAt(cluster, 'members').filter(
-      (member) => self === undefined || nameOf(member) !== nameOf(self),
-    )
-    return { repair, compared, skipped: others.filter((member) => !compared.includes(nameOf(member))) }
+    const others = cluster.members.filter((member) => member.name !== self?.name)
+    return { repair, compared, skipped: others.filter((member) => !compared.includes(member.name)) }
   }
   const first = await request()
   return first.skipped.some(isConnected) ? request() : first
@@ -101,7 +104,7 @@ function checkScrub({ unreadable, damagedFiles }: ScrubResult): void {
 
 /** Throws if the node has peers and reaches none of them. */
 function reportSkipped(io: CommandIo, origin: string, { repair, compared, skipped }: Round): void {
-  if (repair.get('oldestComparisonMs') === null)
+  if (repair.oldestComparisonMs === null)
     return printStatus(io, 'this node is the only member, so it has no peer to compare replicas with')
   if (skipped.length === 0) return
   const names = escapeText(skipped.map(nameOf).join(', '))
@@ -112,46 +115,40 @@ function reportSkipped(io: CommandIo, origin: string, { repair, compared, skippe
   )
 }
 
-async function showAccepted(io: CommandIo, answer: JsonObject): Promise<void> {
-  const losses = objectsAt(answer, 'accepted')
+async function showAccepted(io: CommandIo, { accepted: losses }: AcceptedLosses): Promise<void> {
   if (losses.length === 0) return printStatus(io, 'this node knows of no loss to accept')
-  const rows = losses.map((loss) => [textAt(loss, 'member'), textAt(loss, 'foundAt'), numberAt(loss, 'partitions')])
+  const rows = losses.map((loss) => [loss.member, loss.foundAt, loss.partitions])
   await printTable(io, ['member', 'found at', 'partitions'], rows)
   printStatus(io, 'the loss is accepted; keys that are missing now count as not found')
 }
 
-async function showRepair(io: CommandIo, repair: JsonObject): Promise<void> {
-  const count = (name: string): number => numberAt(repair, name) ?? 0
-  const scrub = jsonObject(repair.get('scrub'))
-  const scrubFacts = [
-    ['scrubbed', formatSize(numberAt(scrub, 'scrubbedBytes') ?? 0)],
-    ['values repaired', numberAt(scrub, 'repaired')],
-    ['values unreadable', numberAt(scrub, 'unreadable')],
-  ] as const
+async function showRepair(io: CommandIo, repair: RepairStatus & { readonly scrub?: ScrubResult }): Promise<void> {
+  const { peers, lastError, scrub } = repair
   await printFacts(io, [
-    ['running', flagAt(repair, 'running')],
-    ['rounds', count('rounds')],
-    ['failed rounds', count('roundFailures')],
-    ['syncs', count('comparisons')],
-    ['keys repaired', count('keysRepaired')],
-    ['read repairs', count('readRepairs')],
-    ['purged', count('collected')],
-    ['partitions bootstrapping', count('filling')],
-    ['bytes sent', formatSize(count('bytesSent'))],
-    ['bytes received', formatSize(count('bytesReceived'))],
-    ['oldest sync', formatAge(numberAt(repair, 'oldestComparisonMs'))],
-    ...(scrub.size > 0 ? scrubFacts : []),
+    ['running', repair.running],
+    ['rounds', repair.rounds],
+    ['failed rounds', repair.roundFailures],
+    ['syncs', repair.comparisons],
+    ['keys repaired', repair.keysRepaired],
+    ['read repairs', repair.readRepairs],
+    ['purged', repair.collected],
+    ['partitions bootstrapping', repair.filling],
+    ['bytes sent', formatSize(repair.bytesSent)],
+    ['bytes received', formatSize(repair.bytesReceived)],
+    ['oldest sync', formatAge(repair.oldestComparisonMs)],
+    ...(scrub ? scrubFacts(scrub) : []),
   ])
-  const peers = objectsAt(repair, 'peers')
   if (peers.length > 0) {
-    const rows = peers.map((peer) => [
-      textAt(peer, 'node'),
-      formatAge(numberAt(peer, 'lastRoundMs')),
-      numberAt(peer, 'differing'),
-      textAt(peer, 'error'),
-    ])
+    const rows = peers.map((peer) => [peer.node, formatAge(peer.lastRoundMs), peer.differing, peer.error])
     await printTable(io, ['peer', 'last round', 'differing', 'error'], rows)
   }
-  const error = textAt(repair, 'lastError')
-  if (error !== null) printStatus(io, `last error: ${error}`)
+  if (lastError !== null) printStatus(io, `last error: ${lastError}`)
+}
+
+function scrubFacts({ scrubbedBytes, repaired, unreadable }: ScrubResult): [string, Cell][] {
+  return [
+    ['scrubbed', formatSize(scrubbedBytes)],
+    ['values repaired', repaired],
+    ['values unreadable', unreadable],
+  ]
 }

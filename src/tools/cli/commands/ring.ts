@@ -2,7 +2,8 @@
 
 import type { Command } from 'commander'
 import { UsageError } from '../../command/exit-status.ts'
-import { numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
+import type { KeyPlacement, RingStatus } from '../../../support/schemas/status.ts'
 import { counted } from '../../command/text.ts'
 import { printStatus, type CommandIo } from '../terminal/command-io.ts'
 import { printFacts, printTable } from '../terminal/display.ts'
@@ -14,8 +15,8 @@ export function register(command: Command, io: CommandIo): void {
     .argument('[key]')
     .action((first: string | undefined, second: string | undefined) =>
       first === undefined
-        ? showJson(command, io, { path: '/v1/ring', field: 'partitions' }, showRing)
-        : showJson(command, io, { path: keyPath(first, second), field: 'preferenceList' }, showKey),
+        ? showJson(command, io, { path: '/v1/ring', expects: BODY.ring }, showRing)
+        : showJson(command, io, { path: keyPath(first, second), expects: BODY.placement }, showKey),
     )
 }
 
@@ -28,31 +29,23 @@ function keyPath(first: string, second: string | undefined): string {
   return `/v1/ring/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
 }
 
-async function showRing(io: CommandIo, ring: JsonObject): Promise<void> {
-  const members = objectsAt(ring, 'members')
-  const owned = members.map((member) => numberAt(member, 'owned') ?? 0)
+async function showRing(io: CommandIo, { members, partitions, n }: RingStatus): Promise<void> {
+  const owned = members.map((member) => member.owned)
   const mean = owned.reduce((sum, count) => sum + count, 0) / Math.max(1, owned.length)
-  const rows = members.map((member, index) => [
-    textAt(member, 'name'),
-    numberAt(member, 'primary'),
-    owned[index],
-    `${((100 * (owned[index] ?? 0)) / Math.max(1, mean * owned.length)).toFixed(2)} %`,
-  ])
+  const percent = (count: number): string => `${((100 * count) / Math.max(1, mean * owned.length)).toFixed(2)} %`
+  const rows = members.map((member) => [member.name, member.primary, member.owned, percent(member.owned)])
   await printTable(io, ['member', 'first', 'holds', 'share'], rows)
   const largest = mean > 0 ? (Math.max(...owned) / mean).toFixed(3) : '-'
-  printStatus(
-    io,
-    `${counted(numberAt(ring, 'partitions') ?? 0, 'partition')}, n=${numberAt(ring, 'n') ?? '?'}; the largest share is ${largest} of the mean`,
-  )
+  printStatus(io, `${counted(partitions, 'partition')}, n=${n}; the largest share is ${largest} of the mean`)
 }
 
-async function showKey(io: CommandIo, key: JsonObject): Promise<void> {
-  const states = objectsAt(key, 'replicas').map((one) => `${textAt(one, 'node') ?? '?'} ${textAt(one, 'state') ?? '?'}`)
+async function showKey(io: CommandIo, key: KeyPlacement): Promise<void> {
+  const states = key.replicas.map((one) => `${one.node} ${one.state}`)
   await printFacts(io, [
-    ['hash', textAt(key, 'hash')],
-    ['partition', numberAt(key, 'partition')],
-    ['preference list', textsAt(key, 'preferenceList').join(', ')],
-    ['fallbacks', textsAt(key, 'fallbacks').join(', ')],
+    ['hash', key.hash],
+    ['partition', key.partition],
+    ['preference list', key.preferenceList.join(', ')],
+    ['fallbacks', key.fallbacks.join(', ')],
     ['replicas', states.join(', ')],
   ])
 }

@@ -7,9 +7,9 @@ import { isTlsFailure } from '../../../clients/client/errors/tls-failures.ts'
 import { codeOf } from '../../../errors.ts'
 import { ClusterAgent } from '../../command/agent.ts'
 import { type Answer, answerOf, expectJson } from '../../command/answers.ts'
+import type { BodyCheck } from '../../command/bodies.ts'
 import type { Credentials } from '../../command/credentials.ts'
 import { CommandError, NoAnswerError } from '../../command/exit-status.ts'
-import type { JsonObject } from '../../command/json-object.ts'
 import { noAnswer } from '../../command/wrong-endpoint.ts'
 import { originOf } from './node-url.ts'
 
@@ -57,15 +57,15 @@ export class NodeClient implements AsyncDisposable {
     }
   }
 
-  /** Returns the JSON object of a successful response. See `expectJson` for `field`. */
-  async askJson(method: Method, path: string, field: string, options?: AskOptions): Promise<JsonObject> {
-    return expectJson(await this.ask(method, path, options), field, this.isJson)
+  /** Returns the body of a successful response, and throws for any other. */
+  async askJson<Body>(method: Method, path: string, isExpected: BodyCheck<Body>, options?: AskOptions): Promise<Body> {
+    return expectJson(await this.ask(method, path, options), isExpected, this.isJson)
   }
 
   /** Fetches optional data, such as the facts for a warning. Returns null on any failure. */
-  async lookUp(path: string, field: string): Promise<JsonObject | null> {
+  async lookUp<Body>(path: string, isExpected: BodyCheck<Body>): Promise<Body | null> {
     try {
-      return await this.askJson('GET', path, field, { timeoutMs: LOOKUP_TIMEOUT_MS })
+      return await this.askJson('GET', path, isExpected, { timeoutMs: LOOKUP_TIMEOUT_MS })
     } catch (error) {
       if (error instanceof CommandError) return null
       throw error

@@ -3,8 +3,8 @@
 
 import type { Command } from 'commander'
 import { bucketPath } from '../../../clients/client/transport/http.ts'
+import { BODY, type BodyCheck } from '../../command/bodies.ts'
 import { UsageError } from '../../command/exit-status.ts'
-import type { JsonObject } from '../../command/json-object.ts'
 import { printJson, warn, type CommandIo } from '../terminal/command-io.ts'
 import { caOf, type CredentialFlags, credentialsOf } from './credentials.ts'
 import { originOf, splitAddresses, unusedParts } from './node-url.ts'
@@ -87,26 +87,33 @@ export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: N
 export async function clientFor(bucket: string, flags: NodeFlags, io: CommandIo): Promise<ClusterClient> {
   const origins = originsOf(flags, io)
   if (origins.length === 1)
-    await withNode({ ...flags, url: origins.join() }, io, (node) => node.askJson('GET', bucketPath(bucket), 'conflict'))
+    await withNode({ ...flags, url: origins.join() }, io, (node) =>
+      node.askJson('GET', bucketPath(bucket), BODY.settings),
+    )
   const clients = await import('./node-client.ts')
   return new clients.ClusterClient(origins, await credentialsOf(flags, io))
 }
 
-type Show = (io: CommandIo, body: JsonObject) => Promise<void>
+type Show<Body> = (io: CommandIo, body: Body) => Promise<void>
 
 /** Presents a node's JSON with `show`, unless `--json` asks for it as it is. */
-export function present({ isJson }: NodeClient, io: CommandIo, body: JsonObject, show: Show): Promise<void> {
-  return isJson ? printJson(io, Object.fromEntries(body)) : show(io, body)
+export function present<Body extends object>(
+  node: NodeClient,
+  io: CommandIo,
+  body: Body,
+  show: Show<Body>,
+): Promise<void> {
+  return node.isJson ? printJson(io, body) : show(io, body)
 }
 
-/** Gets a JSON object that has `field` from the node, and presents it. */
-export function showJson(
+/** Gets a body from the node, and presents it. */
+export function showJson<Body extends object>(
   command: Command,
   io: CommandIo,
-  { path, field, ...options }: AskOptions & { readonly path: string; readonly field: string },
-  show: Show,
+  { path, expects, ...options }: AskOptions & { readonly path: string; readonly expects: BodyCheck<Body> },
+  show: Show<Body>,
 ): Promise<void> {
   return withNode(nodeFlags(command), io, async (node) =>
-    present(node, io, await node.askJson('GET', path, field, options), show),
+    present(node, io, await node.askJson('GET', path, expects, options), show),
   )
 }

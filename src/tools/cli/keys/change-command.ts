@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { expectJson } from '../../command/answers.ts'
+import { jsonObject } from '../../command/json-object.ts'
 import { parseKeepingDigits } from '../../../core/exact-json.ts'
 import { type CommandIo, print, printJson } from '../terminal/command-io.ts'
 import { headerText, ttl } from '../arguments/flag-values.ts'
@@ -22,7 +23,7 @@ export async function sendChange(
 ): Promise<void> {
   const headers = { 'content-type': 'application/json' }
   const { answer, json } = await askKey(command, io, { method: 'POST', action, headers, body })
-  expectJson(answer, 'value', json)
+  expectJson(answer, (body): body is unknown => jsonObject(body).has('value'), json)
   const { value } = parseKeepingDigits(answer.body.toString()) as { value: unknown }
   if (json) await printJson(io, { ...answerFacts(answer), value })
   else await print(io, `${typeof value === 'string' ? value : JSON.stringify(value)}\n`)

@@ -9,7 +9,8 @@ import {
 } from '../../../clients/client/index.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { hintsWarning } from '../../command/hints-warning.ts'
-import { flagAt, jsonObject, objectsAt, parseJson, textAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
+import { parseJson } from '../../command/json-object.ts'
 import { meantName } from '../../../support/spelling/match.ts'
 import { counted, quote } from '../../command/text.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../terminal/command-io.ts'
@@ -60,9 +61,10 @@ export async function deletePrefix(name: string, prefix: string, flags: PrefixFl
 async function warnOfUnknownBucket(name: string, client: Client, io: CommandIo): Promise<void> {
   const response = await client.request('GET', '/v1/buckets?all=true', { timeout: LOOKUP_TIMEOUT_MS }).catch(() => null)
   if (response?.status !== 200) return
-  const listing = jsonObject(parseJson(Buffer.from(response.body).toString()))
-  const names = objectsAt(listing, 'buckets').flatMap((bucket) => textAt(bucket, 'name') ?? [])
-  if (names.includes(name) || flagAt(listing, 'more')) return
+  const listing = parseJson(Buffer.from(response.body).toString())
+  if (!BODY.buckets(listing)) return
+  const names = listing.buckets.map((bucket) => bucket.name)
+  if (names.includes(name) || listing.more) return
   const meant = meantName(name, names)
   const advice = meant === undefined ? '"quorate bucket --all" lists the buckets' : `did you mean ${quote(meant)}?`
   warn(io, `the bucket ${quote(name)} is unknown: it is not configured and holds no keys; ${advice}`)

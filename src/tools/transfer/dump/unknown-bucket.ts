@@ -2,14 +2,14 @@
 // bucket is no error for a node, so a mistyped name would give an empty file.
 
 import { existsSync } from 'node:fs'
-import { jsonBody } from '../../command/answers.ts'
+import { bodyIn } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
-import { jsonObject } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
 import { quote } from '../../command/text.ts'
 import { nearest } from '../../../support/spelling/match.ts'
 import { holdsKeys } from '../bucket-reader.ts'
 import { salvageBucket } from './bucket-lines.ts'
-import { configuredBuckets, entriesIn, lookUpBucket } from '../buckets.ts'
+import { configuredBuckets, lookUpBucket } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
 import { earlierContents } from './earlier-contents.ts'
 import { isSalvage, type Run } from './run.ts'
@@ -49,5 +49,5 @@ async function mayHoldKeys(name: string, { connection, options }: Job): Promise<
 async function listedBuckets(connection: Connection, withoutQuorum: boolean): Promise<string[]> {
   const path = `/v1/buckets?all=true${withoutQuorum ? '&salvage=true' : ''}`
   const answer = await connection.ask({ method: 'GET', path })
-  return entriesIn(jsonObject(jsonBody(answer))).map(({ name }) => name)
+  return bodyIn(answer, BODY.buckets)?.buckets.map(({ name }) => name) ?? []
 }

@@ -4,7 +4,7 @@
 import { bucketsOf } from '../../../server/resp/databases.ts'
 import { type PrefixScope, scopeOfPrefix } from '../../../support/prefix-scope.ts'
 import { expectJson } from '../../command/answers.ts'
-import { numberAt, objectsAt, textAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
 import type { BackupPart } from '../backup-format.ts'
 import type { Environment } from '../environment.ts'
 import type { RestoreOptions } from './options.ts'
@@ -44,8 +44,5 @@ export class KeyFilter {
 async function askForDatabases(env: Environment): Promise<(readonly [number, string])[]> {
   await using connection = await env.connect()
   const answer = await connection.ask({ method: 'GET', path: '/v1/redis' })
-  return objectsAt(expectJson(answer, 'databases'), 'databases').flatMap((one) => {
-    const [number, bucket] = [numberAt(one, 'number'), textAt(one, 'bucket')]
-    return typeof number === 'number' && typeof bucket === 'string' ? [[number, bucket] as const] : []
-  })
+  return expectJson(answer, BODY.redis).databases.map(({ number, bucket }) => [number, bucket])
 }

@@ -4,10 +4,10 @@ import { shellWord } from '../../../support/shell-word.ts'
 import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
-import { jsonObject, textsAt } from '../../command/json-object.ts'
+import { BODY } from '../../command/bodies.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { holdsKeys } from '../bucket-reader.ts'
-import { type Bucket, type BucketEntry, bucketOf, entriesIn, lookUpBucket, type Settings } from '../buckets.ts'
+import { type Bucket, type BucketEntry, bucketOf, lookUpBucket, type Settings } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
 import type { Warn } from '../environment.ts'
 import { lookUpTarget, policyFor } from '../new-bucket.ts'
@@ -36,9 +36,9 @@ export async function planTargets(
   options: RestoreOptions,
   warn: Warn,
 ): Promise<Target[]> {
-  const listing = await connection.get('/v1/buckets', 'buckets')
-  const configured = new Set(entriesIn(listing).map(({ name }) => name))
-  const unknownModes = new Set(textsAt(listing, 'unknownModes'))
+  const listing = await connection.get('/v1/buckets', BODY.buckets)
+  const configured = new Set(listing.buckets.map(({ name }) => name))
+  const unknownModes = new Set(listing.unknownModes)
   const targets: Target[] = []
   const conflicts: string[] = []
   for (const source of sources) {
@@ -54,7 +54,7 @@ export async function planTargets(
       targets.push({ source, bucket: current, change: null, isNew: false, changes: [] })
     } else {
       const { change, isNew } = decision
-      const changed = bucketOf(name, jsonObject({ ...current.settings, ...change }), current.replicas)
+      const changed = bucketOf(name, { ...current.settings, ...change }, current.replicas)
       const changes = changesBetween(current.settings, changed.settings)
       targets.push({ source, bucket: { ...changed, readLevels: current.readLevels }, change, isNew, changes })
     }
@@ -158,7 +158,7 @@ function warningOfChanges({ bucket, changes }: Target): string {
 async function configure(connection: Connection, name: string, settings: Settings): Promise<string> {
   try {
     const answer = await connection.ask({ method: 'PUT', path: bucketPath(name), json: settings })
-    expectJson(answer, 'n')
+    expectJson(answer, BODY.settings)
     return answer.origin
   } catch (error) {
     if (!(error instanceof CommandError)) throw error
