@@ -2,6 +2,7 @@
 // checked. The same seed always gives the same history, which the hash over all events verifies.
 
 import { createHash } from 'node:crypto'
+import { memoByText } from '../core/memo.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
@@ -22,7 +23,6 @@ import { Observation } from './evidence/observation.ts'
 import type { SeedPlan } from './plans/seed-plan.ts'
 import { checkRetriedWrites } from './retries/run.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
-import type { ClockSettings } from './machines/simulated-process.ts'
 import { SeededRandom } from './machines/seeded-random.ts'
 import { Stability } from './evidence/stability.ts'
 import { type Violation, Violations } from './reports/violation.ts'
@@ -101,18 +101,12 @@ class SeedRun {
   readonly #observation: Observation
   readonly #faults: FaultInjector
   readonly #clients: readonly Client[]
-  readonly #script: RunOptions['work']
-  readonly #afterwards: RunOptions['afterwards']
-  readonly #activeUntilMs: number | undefined
-  readonly #stopAt: string | undefined
+  readonly #options: RunOptions
   #activeMs = 0
 
   constructor(plan: SeedPlan, options: RunOptions) {
-    const { onEvent, onWorld, work, afterwards, leftOut, activeUntilMs, stopAt, isUnwatched = false } = options
-    this.#script = work
-    this.#afterwards = afterwards
-    this.#activeUntilMs = activeUntilMs
-    this.#stopAt = stopAt
+    const { onEvent, onWorld, leftOut, isUnwatched = false } = options
+    this.#options = options
     this.#plan = plan
     const trace = (event: string): void => {
       const at = cluster.time.now
@@ -122,19 +116,10 @@ class SeedRun {
       onEvent?.(at, event)
     }
     const clocks = new SeededRandom(`clocks ${plan.seed}`)
-    const offsets = new Map<string, ClockSettings>()
-    const clockOf = (host: string): ClockSettings => {
-      let settings = offsets.get(host)
-      if (!settings)
-        offsets.set(
-          host,
-          (settings = {
-            offsetMs: (2 * clocks.next() - 1) * plan.clockOffsetMsMax,
-            drift: (2 * clocks.next() - 1) * 1e-4,
-          }),
-        )
-      return settings
-    }
+    const clockOf = memoByText(Infinity, () => ({
+      offsetMs: (2 * clocks.next() - 1) * plan.clockOffsetMsMax,
+      drift: (2 * clocks.next() - 1) * 1e-4,
+    }))
     const { removesDeadHosts = plan.faults.includes('remove') } = plan
     const cluster: SimulatedCluster = new SimulatedCluster({
       seed: plan.seed,
@@ -247,7 +232,8 @@ class SeedRun {
   }
 
   get #isStopped(): boolean {
-    return this.#stopAt !== undefined && this.#world.violations.has(this.#stopAt)
+    const { stopAt } = this.#options
+    return stopAt !== undefined && this.#world.violations.has(stopAt)
   }
 
   get #operationCount(): number {
@@ -255,6 +241,7 @@ class SeedRun {
   }
 
   async #run(): Promise<void> {
+    const { work, afterwards } = this.#options
     await this.#form()
     const stage = {
       world: this.#world,
@@ -265,20 +252,20 @@ class SeedRun {
     const followers = this.#plan.followers && new Followers(this.#world, this.#plan.followers)
     const endWatch = this.#watch()
     followers?.start()
-    await (this.#script ? this.#script(stage) : this.#work())
+    await (work ? work(stage) : this.#work())
     followers?.quieten()
     endWatch()
     if (this.#isStopped) return
     const ending = new Ending(this.#world, this.#observation, this.#faults)
     await ending.recover()
     await followers?.judge()
-    await this.#afterwards?.(stage)
-    if (this.#afterwards) await followers?.judge()
+    await afterwards?.(stage)
+    if (afterwards) await followers?.judge()
     if (!this.#isStopped) await ending.judge()
     if (!this.#isStopped) await followers?.finish(this.#clients)
     if (!this.#isStopped)
       await this.#world.cluster.time.runToCompletion(Promise.all(this.#clients.map((client) => client.retryExpired())))
-    if (!this.#isStopped && !this.#script && this.#plan.retriesWrites) await checkRetriedWrites(this.#world)
+    if (!this.#isStopped && !work && this.#plan.retriesWrites) await checkRetriedWrites(this.#world)
   }
 
   async #form(): Promise<void> {
@@ -323,9 +310,10 @@ class SeedRun {
   async #work(): Promise<void> {
     const { cluster } = this.#world
     const { operationsMin, faultsMin } = this.#plan
-    const limit = this.#activeUntilMs ?? cluster.time.now + ACTIVE_MS_MAX
+    const { activeUntilMs } = this.#options
+    const limit = activeUntilMs ?? cluster.time.now + ACTIVE_MS_MAX
     const isFull = (): boolean =>
-      this.#activeUntilMs === undefined && this.#operationCount >= operationsMin && this.#faults.count >= faultsMin
+      activeUntilMs === undefined && this.#operationCount >= operationsMin && this.#faults.count >= faultsMin
     const enough = (): boolean => {
       const isEnough = cluster.time.now >= limit || isFull() || this.#isStopped
       if (isEnough && this.#activeMs === 0) this.#activeMs = cluster.time.now

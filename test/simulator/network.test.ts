@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
+import { joinFrames } from '../../scripts/harness/peer-frames.ts'
 import { LENGTH_BYTES } from '../../src/support/protocol/messages.ts'
-import { HEAD_BYTES, joinFrames } from '../../src/dynamo/link/framing.ts'
+import { HEAD_BYTES } from '../../src/dynamo/link/framing.ts'
 import type { Connection } from '../../src/support/ports/transport.ts'
 import { encodeFrame } from '../../src/support/protocol/codec.ts'
 import { NO_NETWORK_FAULTS, SimulatedNetwork } from '../../src/simulator/machines/network.ts'

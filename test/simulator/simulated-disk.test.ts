@@ -180,8 +180,13 @@ describe('a failing disk', () => {
 
   test('bit rot changes exactly one bit, before and after a crash', async () => {
     const machine = new Machine(6)
-    await machine.run((disk) => written(disk, 'log', 'x'.repeat(1000)))
-    const corruption = machine.disk.rot()
+    await machine.run(async (disk) => {
+      await written(disk, 'log', 'x'.repeat(1000))
+      const file = await disk.open('log', 'existing')
+      await file.append([bytes('x')])
+      await file.sync()
+    })
+    const corruption = machine.disk.rotBeforeLastSync()
     expect(corruption?.name).toBe('log')
     for (const how of ['kill', 'power-cut'] as const) {
       machine.restart(how)

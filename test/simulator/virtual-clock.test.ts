@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { sleep } from '../../src/support/ports/clock.ts'
 import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
-import { SimulatedProcess } from '../../src/simulator/machines/simulated-process.ts'
+import { SimulatedProcess, WALL_EPOCH_MS } from '../../src/simulator/machines/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/machines/virtual-clock.ts'
 
 describe('virtual time', () => {
@@ -106,28 +106,15 @@ describe('a process', () => {
   test('has its own wall clock: offset, drift and jumps leave intervals alone', async () => {
     const time = new VirtualTime()
     const { clock } = new SimulatedProcess(time, 'node', { offsetMs: 100, drift: 0.01 })
+    const errorMs = (): number => clock.now() - WALL_EPOCH_MS - time.now
     await time.runUntil(1000)
-    expect(clock.errorMs).toBeCloseTo(110, 6)
+    expect(errorMs()).toBeCloseTo(110, 6)
     const before = clock.monotonic()
     clock.jump(-5000)
     expect(clock.monotonic()).toBe(before)
-    expect(clock.errorMs).toBeCloseTo(-4890, 6)
-    clock.setDrift(0)
+    expect(errorMs()).toBeCloseTo(-4890, 6)
     await time.runUntil(2000)
-    expect(clock.errorMs).toBeCloseTo(-4890, 6)
-  })
-
-  test('does not fire early when its clock slows down meanwhile', async () => {
-    const time = new VirtualTime()
-    const { clock } = new SimulatedProcess(time, 'node')
-    let firedAt = 0
-    clock.after(100, () => {
-      firedAt = clock.monotonic()
-    })
-    time.at(50, () => clock.setDrift(-0.5))
-    await time.runUntilIdle()
-    expect(firedAt).toBeGreaterThanOrEqual(99.99)
-    expect(time.now).toBeCloseTo(150, 2)
+    expect(errorMs()).toBeCloseTo(-4880, 6)
   })
 })
 

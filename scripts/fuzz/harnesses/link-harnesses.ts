@@ -2,7 +2,7 @@
 // it.
 
 import { Impairment } from '../../../src/dynamo/link/impairment.ts'
-import { joinFrames } from '../../../src/dynamo/link/framing.ts'
+import { joinFrames } from '../../harness/peer-frames.ts'
 import { LinkCounters } from '../../../src/dynamo/link/counters.ts'
 import { AdaptiveTimeout } from '../../../src/dynamo/link/adaptive-timeout.ts'
 import { PeerLink } from '../../../src/dynamo/link/peer-link.ts'

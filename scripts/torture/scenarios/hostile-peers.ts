@@ -3,7 +3,7 @@
 // still serve and be connected to all its peers.
 
 import { encodeTable } from '../../../src/dynamo/cluster/members/table-encoding.ts'
-import { joinFrames, writeLength } from '../../../src/dynamo/link/framing.ts'
+import { writeLength } from '../../../src/dynamo/link/framing.ts'
 import { encodeFrame } from '../../../src/support/protocol/codec.ts'
 import { type HelloFrame, LENGTH_BYTES, PROTOCOL_VERSION } from '../../../src/support/protocol/messages.ts'
 import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
@@ -11,6 +11,7 @@ import type { Cluster } from '../../harness/cluster.ts'
 import { kvPath } from '../../harness/http-client.ts'
 import { repeat } from '../../harness/load/loop.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
+import { joinFrames } from '../../harness/peer-frames.ts'
 import { hold, isClosedAfter } from '../raw-socket.ts'
 import type { Verdict } from '../verdict.ts'
 

@@ -355,19 +355,6 @@ export class DotSet {
     return at < 0 ? [] : this.#bounds.slice(this.#start(at), this.#ends[at])
   }
 
-  /** Every dot in order, excluding those of retired actors. For tests and small sets only. */
-  dots(): Dot[] {
-    const dots: Dot[] = []
-    for (const actor of this.#actors) {
-      const list = this.of(actor)
-      for (let i = 0; i < list.length; i += 2) {
-        for (let counter = list[i] as number; counter <= (list[i + 1] as number); counter++)
-          dots.push({ actor, counter })
-      }
-    }
-    return dots
-  }
-
   /** Canonical: actors ascend, and an interval is (gap before, length − 1), so a gapless actor costs two varints. */
   encode(writer: ByteWriter): void {
     encodeLists(writer, this.#retired, this.#actors, this.#ends, this.#bounds)

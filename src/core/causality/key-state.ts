@@ -42,8 +42,6 @@ export const EMPTY_KEY_STATE: KeyState = { versions: [], seen: DotSet.empty(), t
 export interface MergeResult {
   /** Survivors, in dot order. */
   readonly versions: readonly Version[]
-  /** The versions of either side that were superseded. */
-  readonly superseded: readonly Version[]
   readonly tokenTombstones: readonly TokenTombstone[]
 }
 
@@ -80,9 +78,9 @@ export function mergeVersions(
     tokenTombstonesOf(superseded, false),
   )
   const obsolete = dead.length > 0 ? survivors.filter((version) => isObsoleteAttempt(version, dead)) : NONE
-  if (obsolete.length === 0) return { versions: survivors, superseded, tokenTombstones: dead }
+  if (obsolete.length === 0) return { versions: survivors, tokenTombstones: dead }
   const versions = survivors.filter((version) => !obsolete.includes(version))
-  return { versions, superseded, tokenTombstones: uniteTokenTombstones(dead, tokenTombstonesOf(obsolete, false)) }
+  return { versions, tokenTombstones: uniteTokenTombstones(dead, tokenTombstonesOf(obsolete, false)) }
 }
 
 const NONE: readonly Version[] = []
@@ -123,7 +121,7 @@ function mergeLastWriterWins(
   const superseded = all.filter((v) => !holds(versions, v.dot))
   // Here token tombstones only answer retries. Letting them remove versions could form a cycle with timestamp order.
   const dead = uniteTokenTombstones(tokenTombstones.mine, tokenTombstones.theirs)
-  return { versions, superseded, tokenTombstones: uniteTokenTombstones(dead, tokenTombstonesOf(superseded, false)) }
+  return { versions, tokenTombstones: uniteTokenTombstones(dead, tokenTombstonesOf(superseded, false)) }
 }
 
 /** The union of two key states. Commutative, associative and idempotent. */

@@ -22,10 +22,6 @@ export class RumorQueue {
     this.#queued.set(rumor.member, { rumor, times: 0 })
   }
 
-  get isEmpty(): boolean {
-    return this.#queued.size === 0
-  }
-
   /** The rumors for one message in a cluster of `members` nodes, least often sent first. */
   next(members: number): readonly Rumor[] {
     const chosen = [...this.#queued.values()].sort((a, b) => a.times - b.times).slice(0, RUMORS_MAX)

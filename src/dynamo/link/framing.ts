@@ -148,11 +148,6 @@ export class FrameReader {
     return this.#open(first, from, to)
   }
 
-  /** The next whole frame's body, or null when more bytes are needed. */
-  next(): Buffer | null {
-    return this.advance() ? this.body : null
-  }
-
   #peekLength(): number {
     const first = this.#chunks[0]
     if (first !== undefined && first.length - this.#offset >= LENGTH_BYTES) return lengthAt(first, this.#offset)
@@ -234,18 +229,4 @@ export function writeLength(target: Buffer, at: number, length: number): number 
 export function writeHead(target: Buffer, at: number, bodyBytes: number, check: number): number {
   const checkAt = writeLength(target, at, CHECK_BYTES + bodyBytes)
   return target.writeUInt32LE(check, checkAt)
-}
-
-/** Frames several bodies into one buffer, so that they can be sent in one write. */
-export function joinFrames(bodies: readonly Uint8Array[]): Uint8Array {
-  let length = 0
-  for (const body of bodies) length += HEAD_BYTES + body.length
-  const joined = Buffer.allocUnsafe(length)
-  let at = 0
-  for (const body of bodies) {
-    at = writeHead(joined, at, body.length, crc32(body))
-    joined.set(body, at)
-    at += body.length
-  }
-  return joined
 }

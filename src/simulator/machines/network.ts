@@ -43,15 +43,11 @@ export class SimulatedNetwork implements WireNetwork {
   /** Observes each delivery just before the receiver gets it. */
   onDelivered: ((delivery: Delivery) => void) | null = null
   readonly counters: NetworkCounters = {
-    connections: 0,
-    bytes: 0,
     framesDropped: 0,
     framesDuplicated: 0,
     framesReordered: 0,
     resets: 0,
     refused: 0,
-    partitions: 0,
-    crashes: 0,
   }
   /** Covers every delivery. */
   readonly ioHash: IoHash = new IoHash()
@@ -91,7 +87,6 @@ export class SimulatedNetwork implements WireNetwork {
     const route = this.#route(from, to)
     if (route.isCut) return
     route.isCut = true
-    this.counters.partitions++
     this.trace(`net cut ${route.name}`)
   }
 
@@ -121,7 +116,6 @@ export class SimulatedNetwork implements WireNetwork {
    * see a broken connection, as after kill -9. With `silent`, they receive nothing, as after a power cut.
    */
   crashHost(host: string, how: 'reset' | 'silent'): void {
-    this.counters.crashes++
     this.trace(`net crash ${host} ${how}`)
     for (const [address] of [...this.#bound]) if (address.startsWith(`${host}:`)) this.#bound.delete(address)
     for (const connection of [...this.#connections]) {
@@ -221,7 +215,6 @@ export class SimulatedNetwork implements WireNetwork {
     opened: (near: Connection) => void,
   ): void {
     const id = this.#nextConnection++
-    this.counters.connections++
     this.trace(`net open #${id} ${host}>${address}`)
     const near = new SimulatedConnection(this, process, id, this.#route(host, remote), address)
     const far = new SimulatedConnection(this, port.process, id, this.#route(remote, host), `${host}:${50_000 + id}`)

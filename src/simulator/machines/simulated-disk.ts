@@ -2,6 +2,7 @@
 // entries and operations; `simulated-file.ts` models file contents. Synced data survives every crash, unless an
 // injected and counted fault destroys it.
 
+import { sortedByName } from '../../core/membership/identity.ts'
 import type { Disk, DiskFile, OpenMode } from '../../support/ports/disk.ts'
 import { IoHash } from './io-hash.ts'
 import type { SeededRandom } from './seeded-random.ts'
@@ -32,7 +33,6 @@ export const NO_DISK_FAULTS: DiskFaults = {
 }
 
 export interface DiskCounters {
-  powerCuts: number
   tornFiles: number
   lostNames: number
   bitRot: number
@@ -65,7 +65,6 @@ export class SimulatedDisk {
   /** Whether the files descend from a backup that `rollBack` has restored. */
   isRolledBack = false
   readonly counters: DiskCounters = {
-    powerCuts: 0,
     tornFiles: 0,
     lostNames: 0,
     bitRot: 0,
@@ -147,7 +146,6 @@ export class SimulatedDisk {
    * earlier one.
    */
   powerCut(random: SeededRandom = this.#random, anyOrder: boolean = false): void {
-    this.counters.powerCuts++
     const pending = this.#changes.length
     if (anyOrder) this.#changes = this.#changes.filter(() => random.chance(0.5))
     const kept = anyOrder ? this.#changes.length : random.integer(0, pending + 1)
@@ -194,30 +192,9 @@ export class SimulatedDisk {
     return new Map([...this.#durableNames].map(([name, file]) => [name, Buffer.from(file.syncedContent())]))
   }
 
-  /** Flips one bit of synced data. Returns its position, or null if there is no synced data. */
-  rot(matching: (name: string) => boolean = () => true): Corruption | null {
-    const names = [...this.#names].filter(([name, file]) => file.syncedSize > 0 && matching(name)).sort(byName)
-    if (names.length === 0) return null
-    let at = this.#random.integer(
-      0,
-      names.reduce((sum, [, file]) => sum + file.syncedSize, 0),
-    )
-    for (const [name, file] of names) {
-      if (at >= file.syncedSize) {
-        at -= file.syncedSize
-        continue
-      }
-      file.flip(at, 1 << this.#random.integer(0, 8))
-      this.counters.bitRot++
-      this.#trace(`disk rot ${name} ${at}`)
-      return { name, position: at }
-    }
-    return null
-  }
-
-  /** Like `rot`, but avoids what a file's last sync wrote, because corruption there looks like a torn write. */
+  /** Flips one synced bit. It avoids what a file's last sync wrote, because corruption there looks like a torn write. */
   rotBeforeLastSync(matching: (name: string) => boolean = () => true): Corruption | null {
-    const files = [...this.#names].filter(([name, file]) => file.lastSyncFrom > 0 && matching(name)).sort(byName)
+    const files = sortedByName(this.#names).filter(([name, file]) => file.lastSyncFrom > 0 && matching(name))
     if (files.length === 0) return null
     const [name, file] = this.#random.pick(files)
     const position = this.#random.integer(0, file.lastSyncFrom)
@@ -229,7 +206,7 @@ export class SimulatedDisk {
 
   /** Simulates a misdirected write: moves a sector from before a file's last sync to a wrong offset in that file. */
   misplaceBeforeLastSync(): Corruption | null {
-    for (const [name, file] of this.#random.shuffle([...this.#names].sort(byName))) {
+    for (const [name, file] of this.#random.shuffle(sortedByName(this.#names))) {
       const position = file.misplace(this.#random)
       if (position === null) continue
       this.counters.misdirectedWrites++
@@ -318,7 +295,6 @@ export class SimulatedDisk {
 
   #open(process: SimulatedProcess, name: string, mode: OpenMode): DiskFile {
     let file = this.#names.get(name)
-    if (mode === 'existing' && file === undefined) throw systemError('ENOENT', name)
     if (mode !== 'existing') {
       if (file !== undefined) throw systemError('EEXIST', name)
       const created = new SimulatedFile(new Uint8Array(0), mode === 'create-log')
@@ -428,8 +404,4 @@ export class SimulatedDisk {
       })
     })
   }
-}
-
-function byName(a: readonly [string, unknown], b: readonly [string, unknown]): number {
-  return a[0] < b[0] ? -1 : a[0] > b[0] ? 1 : 0
 }

@@ -55,10 +55,6 @@ export class SimulatedFile {
     return this.#size
   }
 
-  get syncedSize(): number {
-    return this.#syncedSize
-  }
-
   content(): Uint8Array {
     return this.#cached.subarray(0, this.#size)
   }

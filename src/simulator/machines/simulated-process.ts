@@ -117,18 +117,16 @@ class SimulatedClock implements Clock {
   readonly #time: VirtualTime
   readonly #process: SimulatedProcess
   #offsetMs: number
-  #rate: number
-  // Local monotonic time and true time at the last change of rate.
-  #localBase: number
-  #trueBase: number
+  readonly #rate: number
+  /** The true time at which the clock started, and from which it drifts. */
+  readonly #startedAt: number
 
   constructor(time: VirtualTime, process: SimulatedProcess, settings: ClockSettings) {
     this.#time = time
     this.#process = process
     this.#offsetMs = settings.offsetMs ?? 0
     this.#rate = 1 + (settings.drift ?? 0)
-    this.#trueBase = time.now
-    this.#localBase = time.now
+    this.#startedAt = time.now
   }
 
   now(): number {
@@ -136,39 +134,16 @@ class SimulatedClock implements Clock {
   }
 
   monotonic(): number {
-    return this.#localBase + (this.#time.now - this.#trueBase) * this.#rate
+    return this.#startedAt + (this.#time.now - this.#startedAt) * this.#rate
   }
 
   after(delayMs: number, callback: () => void): Timer {
     const due = this.monotonic() + Math.max(0, delayMs)
-    let timer: Timer
-    const check = (): void => {
-      // A clock that slowed down since must not fire early.
-      const left = due - this.monotonic()
-      if (left > 0.001) timer = this.#process.after(left / this.#rate, check)
-      else callback()
-    }
-    timer = this.#process.after((due - this.monotonic()) / this.#rate, check)
-    return {
-      cancel() {
-        timer.cancel()
-      },
-    }
+    return this.#process.after((due - this.monotonic()) / this.#rate, callback)
   }
 
   /** Steps the wall clock without affecting monotonic time. */
   jump(milliseconds: number): void {
     this.#offsetMs += milliseconds
-  }
-
-  setDrift(drift: number): void {
-    this.#localBase = this.monotonic()
-    this.#trueBase = this.#time.now
-    this.#rate = 1 + drift
-  }
-
-  /** Wall clock minus true time, for checkers. */
-  get errorMs(): number {
-    return this.now() - WALL_EPOCH_MS - this.#time.now
   }
 }

@@ -33,15 +33,11 @@ export interface NetworkFaults {
 }
 
 export interface NetworkCounters {
-  connections: number
-  bytes: number
   framesDropped: number
   framesDuplicated: number
   framesReordered: number
   resets: number
   refused: number
-  partitions: number
-  crashes: number
 }
 
 /** What a connection needs from the network that owns it. */
@@ -143,8 +139,7 @@ export class SimulatedConnection implements Connection {
     if (!this.#open || !this.#process.alive) return
     this.#release()
     this.#network.trace(`net close ${this.label}`)
-    if (!this.#silent)
-      this.peer.#arrive({ sentAt: this.#network.time.now, dueAt: this.#dueAt(0), bytes: null, error: undefined })
+    if (!this.#silent) this.#sendEnd(undefined)
     this.#process.after(0, () => this.onClose())
   }
 
@@ -162,7 +157,7 @@ export class SimulatedConnection implements Connection {
   breakNow(): void {
     if (!this.#open) return
     const error = new Error('ECONNRESET')
-    this.peer.#arrive({ sentAt: this.#network.time.now, dueAt: this.#dueAt(0), bytes: null, error })
+    this.#sendEnd(error)
     this.#end(error)
   }
 
@@ -170,12 +165,7 @@ export class SimulatedConnection implements Connection {
   vanish(): void {
     if (!this.#open) return
     this.#release()
-    this.peer.#arrive({
-      sentAt: this.#network.time.now,
-      dueAt: this.#dueAt(0),
-      bytes: null,
-      error: new Error('ECONNRESET'),
-    })
+    this.#sendEnd(new Error('ECONNRESET'))
   }
 
   /** This end's machine died, and the other end gets no signal. */
@@ -198,7 +188,6 @@ export class SimulatedConnection implements Connection {
       if (next.bytes === null) return this.#end(next.error)
       const checksum = this.#network.ioHash.add(this.#network.time.now, this.peer.label, next.bytes)
       this.#network.trace(`net data ${this.peer.label} ${next.bytes.length} ${checksum}`)
-      this.#network.counters.bytes += next.bytes.length
       this.peer.#drained(next.bytes.length)
       this.#network.onDelivered?.({
         from: this.route.to,
@@ -228,6 +217,10 @@ export class SimulatedConnection implements Connection {
   #send(bytes: Uint8Array): void {
     this.#pendingBytes += bytes.length
     this.peer.#arrive({ sentAt: this.#network.time.now, dueAt: this.#dueAt(bytes.length), bytes, error: undefined })
+  }
+
+  #sendEnd(error: Error | undefined): void {
+    this.peer.#arrive({ sentAt: this.#network.time.now, dueAt: this.#dueAt(0), bytes: null, error })
   }
 
   #sendPieces(bytes: Uint8Array): void {

@@ -10,6 +10,7 @@ import { EXIT } from '../command/exit-status.ts'
 import { escapeDocument } from '../command/text.ts'
 import {
   addToList,
+  isTimeout,
   type Json,
   type Limit,
   MergeFailed,
@@ -95,10 +96,6 @@ function limitOf(milliseconds: number): Limit {
     }
     return (result as unknown as { readonly value: T }).value
   }
-}
-
-function isTimeout(error: unknown): boolean {
-  return typeof error === 'object' && error !== null && 'code' in error && error.code === 'ERR_SCRIPT_EXECUTION_TIMEOUT'
 }
 
 /** Resolves with the exit status. */

@@ -1,12 +1,20 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../src/core/bytes.ts'
-import { formatDot, parseDot } from '../../../src/core/causality/dot.ts'
+import { type Dot, formatDot, parseDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import * as intervals from '../../../src/core/causality/intervals.ts'
 import { anyDot, anyDots, ACTORS, spanFrom } from './arbitraries.ts'
 
-const names = (set: DotSet): Set<string> => new Set(set.dots().map(formatDot))
+function* dotsOf(set: DotSet): Generator<Dot> {
+  for (const actor of set.actors()) {
+    const bounds = set.of(actor)
+    for (let i = 0; i < bounds.length; i += 2)
+      for (let counter = bounds[i]!; counter <= bounds[i + 1]!; counter++) yield { actor, counter }
+  }
+}
+
+const names = (set: DotSet): Set<string> => new Set(dotsOf(set).map(formatDot))
 const naive = (dots: readonly Parameters<typeof formatDot>[0][]): Set<string> => new Set(dots.map(formatDot))
 
 function encoded(set: DotSet): Buffer {

@@ -1,11 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { FrameReader, joinFrames, writeLength } from '../../../src/dynamo/link/framing.ts'
+import { joinFrames } from '../../../scripts/harness/peer-frames.ts'
+import { FrameReader, writeLength } from '../../../src/dynamo/link/framing.ts'
 import { CHECK_BYTES, LENGTH_BYTES, PART } from '../../../src/support/protocol/messages.ts'
 
 function readAll(reader: FrameReader): string[] {
   const bodies: string[] = []
-  for (let body = reader.next(); body !== null; body = reader.next()) bodies.push(Buffer.from(body).toString('hex'))
+  while (reader.advance()) bodies.push(Buffer.from(reader.body).toString('hex'))
   return bodies
 }
 
@@ -40,9 +41,9 @@ describe('framing', () => {
       const size = at > 150_000 && at < 220_000 ? 1 : 65_536
       reader.push(stream.slice(at, at + size))
       at += size
-      for (let body = reader.next(); body !== null; body = reader.next()) {
-        expect(new Set(body).size).toBe(1)
-        lengths.push(body.length)
+      while (reader.advance()) {
+        expect(new Set(reader.body).size).toBe(1)
+        lengths.push(reader.body.length)
       }
     }
     expect(lengths).toEqual([large.length, small.length, large.length])
@@ -121,8 +122,7 @@ describe('framing', () => {
         const read: string[] = []
         reader.push(stream)
         try {
-          for (let body = reader.next(); body !== null; body = reader.next())
-            read.push(Buffer.from(body).toString('hex'))
+          while (reader.advance()) read.push(Buffer.from(reader.body).toString('hex'))
         } catch (error) {
           expect(error).toMatchObject({ code: 'protocol' })
         }
@@ -139,10 +139,10 @@ describe('framing', () => {
     const length = Buffer.alloc(LENGTH_BYTES)
     writeLength(length, 0, 1001 + CHECK_BYTES)
     reader.push(length)
-    expect(() => reader.next()).toThrowError(expect.objectContaining({ code: 'protocol' }))
+    expect(() => reader.advance()).toThrowError(expect.objectContaining({ code: 'protocol' }))
     const empty = new FrameReader()
     writeLength(length, 0, 0)
     empty.push(length)
-    expect(() => empty.next()).toThrowError(expect.objectContaining({ code: 'protocol' }))
+    expect(() => empty.advance()).toThrowError(expect.objectContaining({ code: 'protocol' }))
   })
 })

@@ -1,8 +1,9 @@
 // Misbehaving clients on the peer port: whatever they send, they are disconnected and the node keeps serving.
 
 import { describe, expect, test } from 'vitest'
+import { joinFrames } from '../../../scripts/harness/peer-frames.ts'
 import type { Connection } from '../../../src/support/ports/transport.ts'
-import { FrameReader, joinFrames } from '../../../src/dynamo/link/framing.ts'
+import { FrameReader } from '../../../src/dynamo/link/framing.ts'
 import { decodeFrame, encodeFrame } from '../../../src/support/protocol/codec.ts'
 import { type Frame, type HelloFrame, PROTOCOL_VERSION } from '../../../src/support/protocol/messages.ts'
 import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
@@ -26,7 +27,7 @@ async function unknownPeer(world: World, to: string): Promise<UnknownPeer> {
   const reader = new FrameReader()
   connection.onData = (bytes) => {
     reader.push(bytes)
-    for (let body = reader.next(); body !== null; body = reader.next()) heard.push(decodeFrame(body))
+    while (reader.advance()) heard.push(decodeFrame(reader.body))
   }
   connection.onClose = () => {
     closed = true

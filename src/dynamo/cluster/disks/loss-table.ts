@@ -57,7 +57,7 @@ const REBUILDING = `${DAMAGE}rebuilding`
  */
 export const SETTLED_LOSSES_MAX = 256
 /** The limit on the `newerBuckets` of a loss. Any further bucket counts as affected by the loss. */
-export const NEWER_BUCKETS_MAX = 1000
+const NEWER_BUCKETS_MAX = 1000
 
 const NO_PARTITIONS: Uint8Array = Buffer.alloc(0)
 

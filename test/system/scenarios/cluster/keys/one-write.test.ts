@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { IDEMPOTENCY_WINDOW_MS } from '../../../../../src/core/causality/attempts.ts'
+import { DotSet } from '../../../../../src/core/causality/dot-set.ts'
 import { compareDots } from '../../../../../src/core/causality/dot.ts'
 import { EMPTY_CONTEXT } from '../../../../../src/core/causality/context-token.ts'
 import { invariant } from '../../../../../src/errors.ts'
@@ -127,7 +128,7 @@ describe('an idempotent write', () => {
     const etag = first.type === 'stored' && first.etag
     expect(again).toMatchObject({ type: 'stored', created: true, version, siblings: 1, etag })
     // The context must not cover the overwrite, which the client has not seen.
-    expect(again.type === 'stored' && again.context.seen.dots()).toEqual([version])
+    expect(again.type === 'stored' && again.context.seen.toString()).toBe(DotSet.of(version).toString())
     expect((await scenario.put(r2, 'paid twice', options)).type).toBe('idempotency-mismatch')
     await scenario.cluster.time.runToCompletion(
       r1.node!.coordinator.delete({ bucket: 'kitchen', key: KEY, timeoutMs: 4000 }),
