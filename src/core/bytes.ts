@@ -12,6 +12,16 @@ export class MalformedBytes extends Error {
   }
 }
 
+/** Returns null if the input is malformed. */
+export function tryDecode<Input, T>(decode: (input: Input) => T, input: Input): T | null {
+  try {
+    return decode(input)
+  } catch (error) {
+    if (error instanceof MalformedBytes) return null
+    throw error
+  }
+}
+
 /**
  * A byte string in two parts: a small head, and a tail that refers to a large value in place. This avoids copying the
  * value, which would dominate the cost of encoding and fault in new pages. The tail is immutable, so a `Split` may be

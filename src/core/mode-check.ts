@@ -2,7 +2,7 @@
 // `siblings` and `lww` store versions in the same form, so the check can only rule modes out.
 
 import { decodeRegister } from './atomic/register.ts'
-import { MalformedBytes } from './bytes.ts'
+import { tryDecode } from './bytes.ts'
 import type { ConflictMode } from './causality/merge-policy.ts'
 import { isReferenced } from './causality/value-ref.ts'
 import type { Content, Version } from './causality/version.ts'
@@ -30,13 +30,4 @@ function isStateOf({ bytes }: Content, mode: ConflictMode): boolean {
   return [...collection.elements].every(([, entries]) =>
     entries.every(({ json }) => (json === '') === (mode === 'set')),
   )
-}
-
-function tryDecode<T>(decode: (bytes: Uint8Array) => T, bytes: Uint8Array): T | null {
-  try {
-    return decode(bytes)
-  } catch (error) {
-    if (error instanceof MalformedBytes) return null
-    throw error
-  }
 }

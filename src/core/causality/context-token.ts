@@ -1,7 +1,7 @@
 // The causal context in the form that a client holds: an opaque, canonical base64url token, sealed to one cluster and
 // key. The caller supplies the keyed hash for the seal. Invariant: `open(seal(x)) = x`, and any other text is rejected.
 
-import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
+import { ByteReader, ByteWriter, tryDecode } from '../bytes.ts'
 import { DotSet } from './dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from './hybrid-clock.ts'
 import {
@@ -107,12 +107,7 @@ export function openContext(token: string, bucket: string, key: string, sealer: 
   const bytes = Buffer.from(payload, 'base64url')
   // The decoder skips characters outside the alphabet, which shortens its output.
   if (bytes.length * 4 !== end * 3) return null
-  try {
-    return decode(new ByteReader(bytes))
-  } catch (error) {
-    if (error instanceof MalformedBytes) return null
-    throw error
-  }
+  return tryDecode(decode, new ByteReader(bytes))
 }
 
 const ANY_SEAL: Sealer = { seal: () => '', verify: () => true }

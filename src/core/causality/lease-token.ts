@@ -2,7 +2,7 @@
 // token. The token has everything that the lease write needs, so any node can coordinate that write, even if the lease
 // owner is down. Like a context, the token is sealed to one cluster and key.
 
-import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
+import { ByteReader, ByteWriter, tryDecode } from '../bytes.ts'
 import { SEAL_CHARS, type Sealer } from './context-token.ts'
 import type { HybridTime } from './hybrid-clock.ts'
 
@@ -39,20 +39,12 @@ export function sealLease(lease: Lease, bucket: string, key: string, sealer: Sea
 export function openLease(token: string, bucket: string, key: string, sealer: Sealer): Lease | null {
   const payload = token.slice(0, -SEAL_CHARS)
   if (!TOKEN.test(token) || !sealer.verify(bucket, key, DOMAIN + payload, token.slice(-SEAL_CHARS))) return null
-  try {
-    const reader = new ByteReader(Buffer.from(payload, 'base64url'))
-    if (reader.u8() !== FORMAT) return null
-    const next = (): number => reader.varint()
-    const lease = {
-      id: next(),
-      generation: next(),
-      leaseTimestamp: next(),
-      writeTimestamp: next(),
-      grantedAtMs: next(),
-    }
-    return reader.remaining === 0 && lease.leaseTimestamp < lease.writeTimestamp ? lease : null
-  } catch (error) {
-    if (error instanceof MalformedBytes) return null
-    throw error
-  }
+  return tryDecode(decode, new ByteReader(Buffer.from(payload, 'base64url')))
+}
+
+function decode(reader: ByteReader): Lease | null {
+  if (reader.u8() !== FORMAT) return null
+  const next = (): number => reader.varint()
+  const lease = { id: next(), generation: next(), leaseTimestamp: next(), writeTimestamp: next(), grantedAtMs: next() }
+  return reader.remaining === 0 && lease.leaseTimestamp < lease.writeTimestamp ? lease : null
 }

@@ -3,7 +3,7 @@
 // Invariant: the same sequence of changes gives the same state, and applying a change twice in a row equals applying it
 // once.
 
-import { MalformedBytes, type Split, TAIL_BYTES_MIN } from '../../core/bytes.ts'
+import { type Split, TAIL_BYTES_MIN, tryDecode } from '../../core/bytes.ts'
 import { type Dot, ACTOR_BYTES } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet } from '../../core/causality/dot-set-bytes.ts'
@@ -70,11 +70,14 @@ export class StorageState implements EntryTarget {
   ): Buffer | Split | null {
     if (record === null) this.memtable.remove(partition, bucket, key)
     const kept = record && this.memtable.put(partition, bucket, key, record, lsn)
-    if (received.length > 0) {
-      const clock = this.clockOf(partition)
-      for (const dot of received) clock.add(dot)
-    }
+    this.#addToClock(partition, received)
     return kept
+  }
+
+  #addToClock(partition: PartitionId, received: readonly Dot[]): void {
+    if (received.length === 0) return
+    const clock = this.clockOf(partition)
+    for (const dot of received) clock.add(dot)
   }
 
   joinClock(partition: PartitionId, clock: DotSet): void {
@@ -123,10 +126,7 @@ export class StorageState implements EntryTarget {
 
   /** Applies a recovered record. Its bytes are copied, so that they do not pin the read buffer. */
   readonly record: EntryTarget['record'] = (partition, bucket, key, record, received, lsn, seen) => {
-    if (received.length > 0) {
-      const clock = this.clockOf(partition)
-      for (const dot of received) clock.add(dot)
-    }
+    this.#addToClock(partition, received)
     if (this.loadsRecordsOf?.(partition) === false) return
     if (record === null) {
       this.memtable.remove(partition, bucket, key)
@@ -173,10 +173,6 @@ function withPast(record: Uint8Array, seen: Uint8Array, received: readonly Dot[]
  */
 function withTail(record: Uint8Array): Uint8Array | Split {
   if (record.length < TAIL_BYTES_MIN) return record
-  try {
-    return splitRecord(decodeRecord(record))
-  } catch (error) {
-    if (error instanceof MalformedBytes) return record
-    throw error
-  }
+  const decoded = tryDecode(decodeRecord, record)
+  return decoded === null ? record : splitRecord(decoded)
 }

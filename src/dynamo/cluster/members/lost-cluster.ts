@@ -14,7 +14,7 @@
 // the same cluster name.
 
 import { shellWord } from '../../../support/shell-word.ts'
-import { MalformedBytes } from '../../../core/bytes.ts'
+import { tryDecode } from '../../../core/bytes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import { QuorateError, reportIfBug } from '../../../errors.ts'
 import type { ForeignPeers } from '../../link/settings.ts'
@@ -82,12 +82,8 @@ export class LostCluster implements ForeignPeers {
 
   /** Handles a peer with another cluster id that has proven the secret. */
   onAuthenticated(hello: HelloFrame): void {
-    try {
-      const theirs = decodeTable(hello.table)
-      if (theirs.type === 'formed') this.stopIfFragmentOf(hello.name, theirs.table)
-    } catch (error) {
-      if (!(error instanceof MalformedBytes)) throw error
-    }
+    const theirs = tryDecode(decodeTable, hello.table)
+    if (theirs?.type === 'formed') this.stopIfFragmentOf(hello.name, theirs.table)
   }
 
   /**

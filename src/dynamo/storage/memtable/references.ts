@@ -1,7 +1,7 @@
 // Counts the references to each value file. The memtable reports every record that it gains or loses, so the counts are
 // exact, also after recovery and when a partition or bucket is dropped.
 
-import { MalformedBytes, Split } from '../../../core/bytes.ts'
+import { Split, tryDecode } from '../../../core/bytes.ts'
 import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { HAS_REFS } from '../../../core/causality/steady-record.ts'
 import { NO_FILE, refOf, type ValueRef } from '../../../core/causality/value-ref.ts'
@@ -17,14 +17,8 @@ export function hasRefs(record: Uint8Array | Split): boolean {
 /** The record's references to value files. Bytes that do not decode as a record have none. */
 export function refsOf(record: Uint8Array | Split): readonly ValueRef[] {
   if (!hasRefs(record)) return NO_REFS
-  try {
-    return decodeRecord(record)
-      .versions.map(refOf)
-      .filter((ref) => ref !== null)
-  } catch (error) {
-    if (error instanceof MalformedBytes) return NO_REFS
-    throw error
-  }
+  const versions = tryDecode(decodeRecord, record)?.versions ?? []
+  return versions.map(refOf).filter((ref) => ref !== null)
 }
 
 export class References {
