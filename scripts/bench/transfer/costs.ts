@@ -14,7 +14,7 @@ import { publishPlans } from '../requests/publish.ts'
 import { costOf, type Total } from '../sizing/costs.ts'
 import { deleteBucket, untilOnDisk } from './buckets.ts'
 
-const COSTS = 'src/tools/capacity/transfer-costs.ts'
+const COSTS = 'src/tools/capacity/transfer-times.ts'
 const BUCKET = 'costs'
 const BYTES = { key: 11, value: 100, largeValue: 4096 }
 

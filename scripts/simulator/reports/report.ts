@@ -1,7 +1,6 @@
 // The report for a run of seeds: totals by kind, and each violation with the command that replays it.
 
-import { counted } from '../../../src/simulator/reports/counted.ts'
-import { SIMULATE } from '../../../src/simulator/reports/describe.ts'
+import { counted, SIMULATE } from '../../../src/simulator/reports/describe.ts'
 import { combineHashes } from '../../../src/simulator/machines/io-hash.ts'
 import type { SeedResult } from '../../../src/simulator/run.ts'
 import { EVERY_FAULT_KIND } from '../../../src/simulator/plans/seed-plan.ts'

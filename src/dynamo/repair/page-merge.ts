@@ -12,17 +12,19 @@
 
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { type Conflict, decodeKeyState, type KeyState } from '../../core/causality/key-state.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { keyStateOf } from '../../core/causality/record.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { SyncReply } from '../../support/protocol/repair-messages.ts'
 import type { Replica } from '../replica/replica.ts'
 import { bringsValue } from '../replica/write-limits.ts'
+import { INDEX_BYTES_PER_KEY } from '../storage/memtable/index-page.ts'
+import type { Memtable } from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { Shortage } from '../storage/storage-space.ts'
 import { type PackedRecord, unpackRecords } from './packed-records.ts'
 import { type RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
-import { tombstoneBytesOf } from './tombstone-bytes.ts'
 
 export interface PageMergeDeps {
   readonly clock: Clock
@@ -121,4 +123,27 @@ function mergeKeyState({ replica }: PageMergeDeps, sync: PageInProgress, name: K
   if (result === 'disk' && mayUseReserve) skips.reserveOwner = partition
   skips.add(partition, result)
   return 'skipped'
+}
+
+const SAMPLE = { partitions: 16, recordsEach: 16 }
+
+/**
+ * Estimates how much memory the tombstones and expiry markers take. Records are ordered by the hashes of their keys, so
+ * the first few of a partition are a fair sample of it.
+ */
+function tombstoneBytesOf(memtable: Memtable): number {
+  const partitions = memtable.partitions()
+  const step = Math.ceil(partitions.length / SAMPLE.partitions)
+  let keys = 0
+  let bytes = 0
+  for (const partition of partitions.filter((_, at) => at % step === 0)) {
+    const count = memtable.count(partition)
+    const keysPerRecord = Math.max(1, count / SAMPLE.recordsEach)
+    keys += count
+    for (const entry of Iterator.from(memtable.scan(partition, null)).take(SAMPLE.recordsEach)) {
+      if (bringsValue(decodeRecord(entry.bytes))) continue
+      bytes += keysPerRecord * (INDEX_BYTES_PER_KEY + entry.key.length + entry.bytes.length)
+    }
+  }
+  return keys === 0 ? 0 : (bytes * memtable.totalKeys) / keys
 }

@@ -1,9 +1,10 @@
-// Facts about an address that a node listens on: how far it can be reached, a free port on it, and why it cannot be
-// bound.
+// Facts about an address that a node listens on: how far it can be reached, which address stands for it, a free
+// port on it, and why it cannot be bound.
 
 import { randomInt } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
 import { BlockList, createServer, isIP } from 'node:net'
+import { hostname, networkInterfaces } from 'node:os'
 import { QuorateError } from '../../errors.ts'
 import { describeCode, systemCode } from './system-error.ts'
 
@@ -114,5 +115,26 @@ function bindCause(code: string, { host, port, hostFlag, portFlag }: ListenAddre
       return `this machine has no IPv6 (${code}). Give ${hostFlag} an IPv4 address`
     default:
       return `${describeCode(code)}. Check ${hostFlag} and ${portFlag}`
+  }
+}
+
+/**
+ * The address to advertise when a node listens on all interfaces: the local address that the hostname resolves to, or
+ * else the hostname itself. An IP address is preferred because a container's name disappears with the container, and a
+ * lookup of such a name can take a long time to fail. The lookup takes as long as the system's resolver allows, so that
+ * a slow answer does not change what is advertised.
+ *
+ * `family` 4 is for a listener on 0.0.0.0, which no IPv6 address reaches; 0 allows both.
+ */
+export async function ownAddress(name: string = hostname(), family: 0 | 4 = 0): Promise<string> {
+  const own = Object.values(networkInterfaces())
+    .flatMap((addresses) => addresses ?? [])
+    .filter(({ internal, scopeid }) => !internal && !scopeid)
+    .map(({ address }) => address)
+  try {
+    const found = await lookup(name, { all: true, family })
+    return found.find(({ address }) => own.includes(address))?.address ?? name
+  } catch {
+    return name
   }
 }

@@ -1,7 +1,7 @@
 // The report of `--merge`: whether the merge converges, which laws it breaks and on which values, and which
 // acknowledged edits it dropped.
 
-import { counted } from '../reports/counted.ts'
+import { counted } from '../reports/describe.ts'
 import type { Json, MergeFailed } from './merge-function.ts'
 import { type Law, LAWS, type LawVerdict, type MergeLaws } from './merge-laws.ts'
 import type { LostEdit } from './merge-ledger.ts'

@@ -116,7 +116,7 @@ export const VALUE_DAMAGE_KINDS = ['value-rot', 'value-rot', 'value-file-loss', 
 /** Added by `strain-plan.ts`. */
 const STRAIN_KINDS = ['slow-member', 'filling-disks', 'machine-crash', 'machine-isolation'] as const
 
-/** Added by `retry-plan.ts`. */
+/** Added by `full-plan.ts`. */
 export const UNSENT_KINDS = ['pause-before-send', 'kill-before-send'] as const
 
 export type FaultKind = (

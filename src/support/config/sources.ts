@@ -4,7 +4,6 @@
 import { codeOf, messageOf } from '../../errors.ts'
 import type { MemoryLimit } from './memory-default.ts'
 import { quote, showPath } from './messages.ts'
-import { isServiceLink } from './service-links.ts'
 import { SETTINGS, type Setting, type SettingName } from './settings.ts'
 import { HOME, straySyntaxOf } from './stray-syntax.ts'
 import { meantName } from '../spelling/match.ts'
@@ -100,6 +99,19 @@ function ownVariables(env: ConfigInput['env']): Map<string, string> {
     if (name.startsWith(ENV_PREFIX) && !isServiceLink(name, value)) own.set(name, value)
   }
   return own
+}
+
+/** `…_SERVICE_HOST`, `…_SERVICE_PORT`, `…_SERVICE_PORT_<port name>`, and `…_PORT_7480_TCP` with its three parts. */
+const LINK_NAME = /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/
+/** `…_PORT` holds a URL when it is injected, and a number when it is a setting. */
+const LINK_URL = /^(tcp|udp|sctp):\/\//
+
+/**
+ * Whether Kubernetes has injected the variable, as it does in every pod for each Service of its namespace. A Service
+ * named `quorate` or `quorate-peer` produces names that start with `QUORATE_`, two of which are also settings.
+ */
+function isServiceLink(name: string, value: string): boolean {
+  return LINK_NAME.test(name) || (name.endsWith('_PORT') && LINK_URL.test(value))
 }
 
 function fromEnvironment(setting: Setting, env: ReadonlyMap<string, string>, input: ConfigInput): Collected {

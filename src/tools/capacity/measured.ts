@@ -121,6 +121,21 @@ export function requestCostsAt(costs: CostModel, nodes: number): Pick<CostModel,
   return { writeCpu: grown(costs.writeCpu, costs.growth.write), readCpu: grown(costs.readCpu, costs.growth.read) }
 }
 
+export const CORE_SPEED = { min: 0.01, max: 100 }
+
+/** Scales the CPU costs from the reference core to one that is `speed` times as fast. */
+export function atCoreSpeed(costs: CostModel, speed: number): CostModel {
+  const scaled = ({ each, perByte }: Cost): Cost => ({ each: each / speed, perByte: perByte / speed })
+  const scaledRequest = ({ once, copy }: RequestCost): RequestCost => ({ once: scaled(once), copy: scaled(copy) })
+  return {
+    ...costs,
+    writeCpu: scaledRequest(costs.writeCpu),
+    readCpu: scaledRequest(costs.readCpu),
+    restart: scaled(costs.restart),
+    rebuild: scaled(costs.rebuild),
+  }
+}
+
 export function costFor(cost: Cost, bytes: number): number {
   return cost.each + cost.perByte * bytes
 }

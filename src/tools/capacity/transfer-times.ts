@@ -6,7 +6,24 @@
 import { PARTITIONS } from './fleet.ts'
 import { type Cost, costFor } from './measured.ts'
 import type { CapacityPlan, CapacityQuery } from './plan.ts'
-import { TRANSFER_COSTS, type TransferCost, type TransferCosts } from './transfer-costs.ts'
+
+/** Microseconds on the reference machine, whose cores the command shares with three nodes that hold three copies. */
+interface TransferCost {
+  /** The CPU time of the command. */
+  readonly command: Cost
+  /** The time from start to end, in which the work of the command, the nodes and their disks overlaps. */
+  readonly elapsed: Cost
+}
+
+type TransferCosts = Readonly<Record<`${'backup' | 'restore'}-${'siblings' | 'atomic'}`, TransferCost>>
+
+/** `npm run bench -- transfer --write` measures and rewrites the figures. */
+const TRANSFER_COSTS: TransferCosts = {
+  'backup-siblings': { command: { each: 0.73, perByte: 0.015 }, elapsed: { each: 5.6, perByte: 0.018 } },
+  'restore-siblings': { command: { each: 23, perByte: 0.023 }, elapsed: { each: 100, perByte: 0.047 } },
+  'backup-atomic': { command: { each: 2.1, perByte: 0.018 }, elapsed: { each: 6.9, perByte: 0.017 } },
+  'restore-atomic': { command: { each: 23, perByte: 0.026 }, elapsed: { each: 55, perByte: 0.051 } },
+}
 
 export interface TransferTimes {
   readonly backupSeconds: number

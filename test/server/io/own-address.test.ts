@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises'
 import { networkInterfaces } from 'node:os'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { ownAddress } from '../../../src/server/io/own-address.ts'
+import { ownAddress } from '../../../src/server/io/listen-address.ts'
 
 vi.mock('node:dns/promises', { spy: true })
 

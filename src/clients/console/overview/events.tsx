@@ -6,7 +6,7 @@ import type { Polled } from '../state/feed.ts'
 import { formatTime } from '../ui/format.ts'
 import { Button, Card, Empty, Status } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
-import type { Tone } from '../ui/tone.ts'
+import type { Tone } from '../ui/icon.tsx'
 
 const SHOWN_AT_FIRST = 8
 

@@ -5,7 +5,7 @@ import type { Polled } from '../state/feed.ts'
 import { hrefOf } from '../state/route.ts'
 import { byName, formatSpan } from '../ui/format.ts'
 import { Status } from '../ui/parts.tsx'
-import type { Tone } from '../ui/tone.ts'
+import type { Tone } from '../ui/icon.tsx'
 import { beingRemoved, notServing } from './health.ts'
 
 /** Mid-tones that work on both themes. Red is left out, because it marks unreachable members. */

@@ -13,11 +13,11 @@ import { PlaygroundScreen } from '../playground/screen.tsx'
 import { type Polled, useFeed } from '../state/feed.ts'
 import { asError, type Loaded } from '../state/hooks.ts'
 import { hrefOf, type Route, useRoute } from '../state/route.ts'
+import { useStore } from '../state/store.ts'
 import { dropEdit, unsaved } from '../state/unsaved.ts'
-import { Logo } from '../ui/icon.tsx'
+import { Dialog } from '../ui/form.tsx'
+import { Logo, type Tone } from '../ui/icon.tsx'
 import { Button, Empty, Failure, IconButton, Loading, Status } from '../ui/parts.tsx'
-import type { Tone } from '../ui/tone.ts'
-import { DiscardDialog } from './discard-dialog.tsx'
 import { Disconnected } from './disconnected.tsx'
 import { isDark, storedTheme, switchTheme } from './theme.ts'
 
@@ -130,6 +130,31 @@ function SignOut({ identity: { name, scopes } }: { identity: Identity }) {
     <Button class="quiet who" title={`Scopes: ${scopes.join(', ')}`} onClick={() => dropEdit(signOut)}>
       Sign out <span>{name}</span>
     </Button>
+  )
+}
+
+/** Asks before an edit that is not saved is dropped (`state/unsaved.ts`). */
+function DiscardDialog() {
+  const { question } = useStore(unsaved)
+  if (question === null) return null
+  // A dialog also reports that it has closed after it was answered.
+  const answer = (choice: 'discard' | 'keep') => (): void => {
+    const open = unsaved.state.question
+    unsaved.set({ question: null })
+    open?.[choice]()
+  }
+  return (
+    <Dialog title="Discard your change?" onClose={answer('keep')}>
+      <p>You have edited this value and have not saved it.</p>
+      <footer>
+        <Button autofocus onClick={answer('keep')}>
+          Keep editing
+        </Button>
+        <Button class="primary danger" onClick={answer('discard')}>
+          Discard
+        </Button>
+      </footer>
+    </Dialog>
   )
 }
 

@@ -15,6 +15,9 @@ const PATHS = {
   dark: 'M13.5 9.5A6 6 0 0 1 6.5 2.5a6 6 0 1 0 7 7Z',
 }
 
+/** The meaning of a status. Each tone has a colour and an icon. */
+export type Tone = 'ok' | 'info' | 'warn' | 'bad' | 'idle'
+
 export type IconName = keyof typeof PATHS
 
 export function Icon({ name }: { readonly name: IconName }) {

@@ -5,9 +5,8 @@ import { useEffect, useRef } from 'preact/hooks'
 import { ApiError } from '../api/http.ts'
 import { forConsole } from './advice.ts'
 import { sentence } from './format.ts'
-import { Icon, type IconName } from './icon.tsx'
+import { Icon, type IconName, type Tone } from './icon.tsx'
 import { Visible } from './text.tsx'
-import type { Tone } from './tone.ts'
 
 interface Parent {
   readonly children?: ComponentChildren

@@ -6,7 +6,7 @@ import { actorNames, dotOf } from '../api/dots.ts'
 import { useStore } from '../state/store.ts'
 import { counted, formatLatency } from './format.ts'
 import { Status, Table } from './parts.tsx'
-import type { Tone } from './tone.ts'
+import type { Tone } from './icon.tsx'
 
 const STATUSES: Readonly<Record<number, readonly [Tone, string]>> = {
   200: ['ok', 'OK'],

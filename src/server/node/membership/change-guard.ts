@@ -1,5 +1,5 @@
 // Carries out a request for a membership change, unless it could discard the last copy of a strict write, or does
-// not fit. This file gathers the facts, and core/removal/decision.ts and `room-check.ts` decide.
+// not fit. This file gathers the facts, and core/removal/decision.ts and `room.ts` decide.
 //
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
 // that other members are making at the same moment, and the pending removals that the change would trigger.
@@ -11,14 +11,21 @@ import { sleep } from '../../../support/ports/clock.ts'
 import type { MemberPlan } from '../../../support/schemas/status.ts'
 import type { MembersOutcome } from '../api.ts'
 import type { Components } from '../components.ts'
-import { type MemberCondition, setOffBy, unknownIn } from '../../../core/removal/prediction.ts'
+import {
+  type MemberCondition,
+  type Pause,
+  planOf,
+  type Prediction,
+  setOffBy,
+  unknownIn,
+  withSetOff,
+} from '../../../core/removal/prediction.ts'
 import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'
-import { shortagesCausedBy } from './room-check.ts'
 import { pollRoom, unsyncedWithout } from './survivor-sync.ts'
 import { exchangeMemberTables } from './table-exchange.ts'
-import { isGuarded, judge, type Decision } from '../../../core/removal/decision.ts'
-import { roomWarnings } from '../../../core/removal/room.ts'
+import { type Decision, type GuardFacts, isGuarded, judge } from '../../../core/removal/decision.ts'
+import { type RoomFacts, roomWarnings, type Shortage, shortagesIn } from '../../../core/removal/room.ts'
 import { wayOutOf } from '../../../core/removal/way-out.ts'
 import { waitsOf } from '../status/waits.ts'
 
@@ -109,6 +116,34 @@ export async function guardedChange(
     await withdraw()
   }
   return accepted(plan, waitsOf(components).map(textOf))
+}
+
+/**
+ * The members that have no room for the data that the changes would move to them. While another change is running, only
+ * a member whose share grows counts. So a change that does not fit blocks neither its own repetition nor a change that
+ * relieves it.
+ */
+async function shortagesCausedBy(
+  facts: GuardFacts & RoomFacts,
+  changes: readonly Change[],
+  plan: Prediction,
+  pause: Pause,
+): Promise<Shortage[]> {
+  const { table, buckets, conditions } = facts
+  const { step, next, leaving } = table.transitions
+  if (changes.every(({ type, name }) => type === 'leave' && leaving.includes(name))) return []
+  // A plan includes the running transition, but not the departures that wait for the next one.
+  const queued = next.ringMembers
+    .filter(({ name }) => leaving.includes(name))
+    .map(({ name }): Change => ({ type: 'leave', name }))
+  const eventual =
+    queued.length === 0
+      ? plan
+      : await planOf(table, [...withSetOff(table, changes), ...queued], buckets, conditions, pause)
+  const shortages = shortagesIn(facts, eventual)
+  if (step === 'committed' && queued.length === 0) return shortages
+  const growing = plan.members.filter(({ before, after }) => after > before).map(({ name }) => name)
+  return shortages.filter(({ member }) => growing.includes(member))
 }
 
 function accepted(plan: MemberPlan, waits: readonly string[]): MembersOutcome {

@@ -14,7 +14,7 @@ import { leafOfHash } from '../../../core/ring/key-hash.ts'
 import { digestOf } from '../../../dynamo/replica/partition-index.ts'
 import type { MemtableEntry } from '../../../dynamo/storage/memtable/memtable.ts'
 import type { Storage } from '../../../dynamo/storage/storage.ts'
-import { counted } from '../../reports/counted.ts'
+import { counted } from '../../reports/describe.ts'
 import type { World } from '../../world.ts'
 
 /**

@@ -1,9 +1,8 @@
 // The options of `quorate plan-capacity` and their defaults for each use case. The calculations are in `src/tools/capacity`.
 
 import { Option, type Command } from 'commander'
-import { atCoreSpeed, CORE_SPEED } from '../../capacity/core-speed.ts'
 import { DISK_VALUE_BYTES_MIN } from '../../capacity/disk-values.ts'
-import { MEASURED } from '../../capacity/measured.ts'
+import { atCoreSpeed, CORE_SPEED, MEASURED } from '../../capacity/measured.ts'
 import { NODES_MAX, type CapacityQuery } from '../../capacity/plan.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { VALUE_PLACES, type ValuePlace } from '../../../core/membership/bucket-settings.ts'

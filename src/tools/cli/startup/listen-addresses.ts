@@ -12,8 +12,8 @@ import {
   isWildcard,
   joinAddress,
   type ListenAddress,
+  ownAddress,
 } from '../../../server/io/listen-address.ts'
-import { ownAddress } from '../../../server/io/own-address.ts'
 
 export interface Endpoint extends ListenAddress {
   /** The address that the node listens on, as `host:port`. */

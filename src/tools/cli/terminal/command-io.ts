@@ -3,12 +3,13 @@
 // not do it.
 
 import { isUtf8 } from 'node:buffer'
-import type { Readable, Writable } from 'node:stream'
+import { writeFileSync } from 'node:fs'
+import { Socket } from 'node:net'
+import { type Readable, Writable } from 'node:stream'
 import { stripVTControlCharacters, styleText } from 'node:util'
 import { isClosedPipe, unwritableStream } from '../../command/file-errors.ts'
 import { counted, escapeDocument, escapeText } from '../../command/text.ts'
 import type { JsonResult } from './json-result.ts'
-import { checkedStream } from './standard-streams.ts'
 
 export interface ProcessIo {
   readonly env: Readonly<Record<string, string | undefined>>
@@ -27,6 +28,37 @@ export function processIo(): ProcessIo {
   const stdout = checkedStream(process.stdout)
   const stderr = checkedStream(process.stderr)
   return { env: process.env, stdin: process.stdin, stdout, stderr }
+}
+
+/**
+ * Returns a stream that writes everything or fails. Node's own streams do so for terminals, pipes and sockets. For a
+ * file or a device, they call write(2) once and ignore its result, so a disk that fills up cuts the output without an
+ * error. For a block device they discard everything.
+ */
+function checkedStream(stream: Writable & { readonly fd?: number }): Writable {
+  // A worker thread's stream has no descriptor.
+  return stream instanceof Socket || stream.fd === undefined ? stream : new FileStream(stream.fd)
+}
+
+class FileStream extends Writable {
+  readonly fd: number
+  bytesWritten = 0
+
+  constructor(fd: number) {
+    super()
+    this.fd = fd
+  }
+
+  override _write(chunk: Buffer, _encoding: string, done: (error?: Error) => void): void {
+    try {
+      // This repeats a short write. It is synchronous, so that stdout and stderr keep their order in one file.
+      writeFileSync(this.fd, chunk)
+    } catch (error) {
+      return done(error as Error)
+    }
+    this.bytesWritten += chunk.length
+    done()
+  }
 }
 
 /** Writes a result: unchanged to a pipe or file, with control characters escaped to a terminal. */
