@@ -1,10 +1,10 @@
 // Searches for a seed that catches one mutant. The seed must violate a guarantee that the mutant breaks, and must pass
 // without the mutant. A mutant that fails to load, ends its worker or hangs is not caught.
 
-import { atomicPlanOf } from '../../src/simulator/atomic/plan.ts'
+import { atomicPlanOf } from '../simulator/atomic/plan.ts'
 import { bucketPlanOf } from '../simulator/buckets/plan.ts'
 import { damagePlanOf } from '../simulator/damage/plan.ts'
-import { dataTypePlanOf } from '../../src/simulator/data-types/plan.ts'
+import { dataTypePlanOf } from '../simulator/data-types/plan.ts'
 import { planOf } from '../../src/simulator/plans/full-plan.ts'
 import { operatorPlanOf } from '../simulator/operator/plan.ts'
 import { transactionPlanOf } from '../simulator/transactions/plan.ts'

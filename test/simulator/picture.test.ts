@@ -11,7 +11,7 @@ import { LENGTH_BYTES, type Request } from '../../src/support/protocol/messages.
 import { drawPicture, type HistoryEvent } from '../../scripts/simulator/reports/picture.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 import { planOf } from '../../src/simulator/plans/full-plan.ts'
-import { type Message, Wiretap } from '../../src/simulator/reports/wiretap.ts'
+import { type Message, Wiretap } from '../../scripts/simulator/reports/wiretap.ts'
 
 it('shows the sender, receiver, content and timing of messages', async () => {
   // Use a seed in which some values are sent in parts.

@@ -10,7 +10,7 @@ import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
 import { tally, type World } from '../../../src/simulator/world.ts'
 import type { AtomicClient } from './client.ts'
 import type { AtomicKey } from './commands.ts'
-import { ATOMIC_BUCKET } from '../../../src/simulator/atomic/plan.ts'
+import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 
 const SLOW_DISK_MS = 10
 const CLOCK_STEP_MS = 60_000

@@ -16,6 +16,7 @@ import type {
   TouchOutcome,
 } from '../../../src/dynamo/coordinator/operations.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
+import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { checkForwardedAvailability } from '../checkers/replication/forwarded-availability.ts'
 import type { Call, Condition, Expiry } from '../checkers/atomic/linearizability.ts'
 import type { Interval } from '../checkers/atomic/serial-order.ts'
@@ -25,7 +26,7 @@ import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
 import { tally, type World } from '../../../src/simulator/world.ts'
 import { answerOfCommand, type Generated, guardOf, STAT, programOf, randomCommand, type AtomicKey } from './commands.ts'
-import { ATOMIC_BUCKET, TTLS_MS } from '../../../src/simulator/atomic/plan.ts'
+import { TTLS_MS } from './plan.ts'
 import { type Answer, contentOf, valueOf } from '../../../src/simulator/atomic/values.ts'
 
 /** An operation without a condition. */

@@ -3,7 +3,7 @@
 import { GET, type Step, type StepResult } from '../../../src/core/atomic/steps.ts'
 import type { Expiry, Step as Meaning, Operation } from '../checkers/atomic/linearizability.ts'
 import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
-import { TTLS_MS } from '../../../src/simulator/atomic/plan.ts'
+import { TTLS_MS } from './plan.ts'
 import type { Program } from '../../../src/simulator/atomic/programs.ts'
 import { type Answer, answerOfStep, contentOf } from '../../../src/simulator/atomic/values.ts'
 

@@ -8,7 +8,7 @@ import { ask, type Request } from '../../../src/simulator/clients/ask.ts'
 import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
 import { tally, type World } from '../../../src/simulator/world.ts'
-import { RECREATED_BUCKET as BUCKET } from '../../../src/simulator/atomic/plan.ts'
+import { RECREATED_BUCKET as BUCKET } from './plan.ts'
 
 const CONTENT = { contentType: 'text/plain', meta: [], bytes: Buffer.from('x') }
 const TIMEOUT_MS = 400

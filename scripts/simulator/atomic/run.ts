@@ -3,6 +3,7 @@
 // Its history must be linearizable, and its memory must be freed.
 
 import { decodeRecord } from '../../../src/core/causality/record-encoding.ts'
+import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { whyNotLinearizable } from '../checkers/atomic/linearizability.ts'
 import { withFollowers } from '../../../src/simulator/followers/plan.ts'
 import { checkHeldUpWrites } from '../faults/held-up-writes.ts'
@@ -15,7 +16,7 @@ import { Ambushes } from './ambushes.ts'
 import { AtomicClient } from './client.ts'
 import type { AtomicKey } from './commands.ts'
 import { Generations } from './generations.ts'
-import { ATOMIC_BUCKET, atomicPlanOf, commandRateOf } from '../../../src/simulator/atomic/plan.ts'
+import { atomicPlanOf, commandRateOf } from './plan.ts'
 
 const CLIENTS = 5
 const CONTENDED_KEYS = 2

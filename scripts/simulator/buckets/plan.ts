@@ -1,7 +1,7 @@
 // The plan of a seed that administers buckets. It has the faults of an atomic seed, and some of all others that need no
 // clients. There are few partitions, so that two members are often not needed for any quorum.
 
-import { atomicPlanOf } from '../../../src/simulator/atomic/plan.ts'
+import { atomicPlanOf } from '../atomic/plan.ts'
 import { type FaultKind, losesDisks, type SeedPlan } from '../../../src/simulator/plans/seed-plan.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 

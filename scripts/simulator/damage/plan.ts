@@ -1,7 +1,7 @@
 // The plan of a seed that damages more disks than the cluster can repair. Its other faults destroy nothing.
 
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
-import { atomicPlanOf } from '../../../src/simulator/atomic/plan.ts'
+import { atomicPlanOf } from '../atomic/plan.ts'
 import { RECYCLED } from '../../../src/simulator/checkers/buckets/bucket-deletion.ts'
 import type { FaultKind, SeedPlan } from '../../../src/simulator/plans/seed-plan.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'

@@ -28,7 +28,7 @@ import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { WALL_EPOCH_MS } from '../../../src/simulator/machines/simulated-process.ts'
 import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
 import { tally, type World } from '../../../src/simulator/world.ts'
-import type { DATA_TYPES } from '../../../src/simulator/data-types/plan.ts'
+import type { DATA_TYPES } from '../../../src/simulator/plans/seed-plan.ts'
 
 export interface TypedKey extends Ledger {
   readonly bucket: (typeof DATA_TYPES)[number]

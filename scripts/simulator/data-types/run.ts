@@ -2,13 +2,14 @@
 // every node must show the same value for each key, and that value must match the clients' ledger.
 
 import { withFollowers } from '../../../src/simulator/followers/plan.ts'
+import { DATA_TYPES } from '../../../src/simulator/plans/seed-plan.ts'
 import { checkHeldUpWrites } from '../faults/held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../../../src/simulator/run.ts'
 import { withStrain } from '../../../src/simulator/plans/strain-plan.ts'
 import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
 import type { World } from '../../../src/simulator/world.ts'
 import { DataTypeClient, EXPIRY_STEP_MS, type TypedKey } from './client.ts'
-import { DATA_TYPES, dataTypePlanOf } from '../../../src/simulator/data-types/plan.ts'
+import { dataTypePlanOf } from './plan.ts'
 
 const CLIENTS = 5
 /** There are two phases of this length. */

@@ -1,7 +1,7 @@
 // The plan of a seed with a careless operator. Its faults destroy no disk and change no member, because the operator
 // does both. It loses disks in half of the seeds.
 
-import { atomicPlanOf } from '../../../src/simulator/atomic/plan.ts'
+import { atomicPlanOf } from '../atomic/plan.ts'
 import type { FaultKind, SeedPlan } from '../../../src/simulator/plans/seed-plan.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 

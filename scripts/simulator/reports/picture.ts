@@ -2,7 +2,7 @@
 // downwards and messages are arrows. Network cuts are shaded, the columns of nodes that are down are dashed, and
 // violations are highlighted.
 
-import type { Message } from '../../../src/simulator/reports/wiretap.ts'
+import type { Message } from './wiretap.ts'
 
 export interface HistoryEvent {
   /** Simulated milliseconds. */

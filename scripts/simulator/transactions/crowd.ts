@@ -3,7 +3,7 @@
 
 import type { KeyOperation, TransactOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
-import { ATOMIC_BUCKET } from '../../../src/simulator/atomic/plan.ts'
+import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { valueOf } from '../../../src/simulator/atomic/values.ts'
 import type { Interval } from '../checkers/atomic/serial-order.ts'
 import { shownIn } from '../checkers/atomic/snapshot-readings.ts'

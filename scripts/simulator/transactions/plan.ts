@@ -1,6 +1,6 @@
 // The plan of a seed with transactions. It has the cluster and the faults of the atomic seed with the same number.
 
-import { atomicPlanOf } from '../../../src/simulator/atomic/plan.ts'
+import { atomicPlanOf } from '../atomic/plan.ts'
 import { withFollowers } from '../../../src/simulator/followers/plan.ts'
 import type { SeedPlan } from '../../../src/simulator/plans/seed-plan.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'

@@ -4,7 +4,7 @@ import type { SnapshotValue } from '../../../src/dynamo/coordinator/operations.t
 import { ANONYMOUS } from '../../../src/server/service/access-control.ts'
 import type { KvService } from '../../../src/server/service/kv-service.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
-import { ATOMIC_BUCKET } from '../../../src/simulator/atomic/plan.ts'
+import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { type Answer, valueOf } from '../../../src/simulator/atomic/values.ts'
 import type { Interval } from '../checkers/atomic/serial-order.ts'
 import type { Reading } from '../checkers/atomic/snapshot-readings.ts'

@@ -3,7 +3,7 @@
 
 import type { AtomicClient } from '../atomic/client.ts'
 import type { AtomicKey } from '../atomic/commands.ts'
-import { ATOMIC_BUCKET } from '../../../src/simulator/atomic/plan.ts'
+import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { routeOf } from '../../../src/simulator/evidence/stability.ts'
 import { wait } from '../../../src/simulator/machines/virtual-clock.ts'

@@ -3,7 +3,7 @@
 
 import type { KeyOperation } from '../../../src/dynamo/coordinator/operations.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
-import { ATOMIC_BUCKET } from '../../../src/simulator/atomic/plan.ts'
+import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { checkUnusedSnapshotsEnd } from '../checkers/atomic/snapshot-bounds.ts'
 import { shownIn, whyNotEqual } from '../checkers/atomic/snapshot-readings.ts'
 import { type Sent, whyNoInstant } from '../checkers/atomic/snapshots.ts'

@@ -6,8 +6,7 @@ import { formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
 import type { GetOutcome } from '../../dynamo/coordinator/operations.ts'
-import { isDataType } from '../data-types/plan.ts'
-import { ATOMIC_BUCKET } from '../atomic/plan.ts'
+import { ATOMIC_BUCKET, DATA_TYPES } from '../plans/seed-plan.ts'
 import type { KeyHistory } from '../evidence/history.ts'
 import type { Observation } from '../evidence/observation.ts'
 import { loadedFrom, versionsIn } from '../evidence/stored-values.ts'
@@ -72,7 +71,7 @@ export function checkStored(world: World, observation: Observation): void {
   for (const { name, node, disk } of world.cluster.hosts) {
     const storage = node?.components?.storage
     for (const stored of storage ? versionsIn(storage) : []) {
-      if (isRecycled(stored.bucket) || stored.bucket.startsWith(ATOMIC_BUCKET) || isDataType(stored.bucket)) continue
+      if (hasOwnChecker(stored.bucket)) continue
       const key = world.history.of(stored.bucket, stored.key)
       const version = loadedFrom(disk, stored.version)
       if (version === null || isExpiryMarker(version)) continue
@@ -80,4 +79,8 @@ export function checkStored(world: World, observation: Observation): void {
       observation.dots.note(key, version)
     }
   }
+}
+
+function hasOwnChecker(bucket: string): boolean {
+  return isRecycled(bucket) || bucket.startsWith(ATOMIC_BUCKET) || DATA_TYPES.some((name) => name === bucket)
 }

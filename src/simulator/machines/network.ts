@@ -9,8 +9,13 @@ import type { SeededRandom } from './seeded-random.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-clock.ts'
 import { type Latency, Route } from './route.ts'
-import { type NetworkCounters, type NetworkFaults, type WireNetwork, SimulatedConnection } from './wire.ts'
-import type { Delivery } from '../reports/wiretap.ts'
+import {
+  type Delivery,
+  type NetworkCounters,
+  type NetworkFaults,
+  SimulatedConnection,
+  type WireNetwork,
+} from './wire.ts'
 
 export const NO_NETWORK_FAULTS: NetworkFaults = {
   dropFrame: 0,

@@ -8,7 +8,6 @@ import type { IoHash } from './io-hash.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-clock.ts'
 import type { Route } from './route.ts'
-import type { Delivery } from '../reports/wiretap.ts'
 
 const HIGH_WATER_BYTES = 1 << 20
 export const FRAME_BYTES_MAX: number = 1 << 28
@@ -38,6 +37,16 @@ export interface NetworkCounters {
   framesReordered: number
   resets: number
   refused: number
+}
+
+export interface Delivery {
+  readonly from: string
+  readonly to: string
+  /** One direction of one connection. */
+  readonly route: string
+  readonly sentAt: number
+  readonly cameAt: number
+  readonly bytes: Uint8Array
 }
 
 /** What a connection needs from the network that owns it. */

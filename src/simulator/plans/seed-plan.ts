@@ -22,6 +22,10 @@ import { SeededRandom } from '../machines/seeded-random.ts'
  */
 export type ContextStrategy = 'session' | 'careful' | 'blind' | 'stale' | 'latest' | 'pipeline'
 
+/** The buckets of the workloads in `scripts/simulator`. That of a data type is named after the type. */
+export const ATOMIC_BUCKET = 'atomic'
+export const DATA_TYPES = ['counter', 'set', 'map'] as const
+
 export interface PlannedBucket {
   readonly name: string
   readonly settings: BucketSettings

@@ -1,12 +1,11 @@
 // The plan of an atomic seed: a small cluster with one atomic bucket, and a few simulated seconds that are dense in faults.
 // At most one storage is lost at a time, so a majority of every key's primary replicas keeps its state.
 
-import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
-import { DEFAULT_REPAIR_OPTIONS } from '../../server/node/options.ts'
-import { basePlanOf, type FaultKind, type SeedPlan } from '../plans/seed-plan.ts'
-import { SeededRandom } from '../machines/seeded-random.ts'
+import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
+import { DEFAULT_REPAIR_OPTIONS } from '../../../src/server/node/options.ts'
+import { ATOMIC_BUCKET, basePlanOf, type FaultKind, type SeedPlan } from '../../../src/simulator/plans/seed-plan.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 
-export const ATOMIC_BUCKET = 'atomic'
 /** The workload creates and deletes this bucket repeatedly. */
 export const RECREATED_BUCKET = 'atomic-recreated'
 export const TTLS_MS: readonly (number | null)[] = [null, null, null, 30, 150, 600]

@@ -2,10 +2,10 @@
 // times when its last byte arrives. Messages that never arrive are not reported.
 
 import { crc32 } from 'node:zlib'
-import { decodeKeyState } from '../../core/causality/key-state.ts'
-import { partitionOf } from '../../core/ring/partition.ts'
-import type { BatchedRead } from '../../support/protocol/batch-messages.ts'
-import { decodeFrame } from '../../support/protocol/codec.ts'
+import { decodeKeyState } from '../../../src/core/causality/key-state.ts'
+import { partitionOf } from '../../../src/core/ring/partition.ts'
+import type { BatchedRead } from '../../../src/support/protocol/batch-messages.ts'
+import { decodeFrame } from '../../../src/support/protocol/codec.ts'
 import {
   CHECK_BYTES,
   type Frame,
@@ -13,8 +13,9 @@ import {
   PART,
   type Reply,
   type Request,
-} from '../../support/protocol/messages.ts'
-import { describeVersion } from './describe.ts'
+} from '../../../src/support/protocol/messages.ts'
+import type { Delivery } from '../../../src/simulator/machines/wire.ts'
+import { describeVersion } from '../../../src/simulator/reports/describe.ts'
 
 export interface Message {
   readonly from: string
@@ -24,16 +25,6 @@ export interface Message {
   readonly cameAt: number
   readonly kind: 'write' | 'hint' | 'read' | 'exchange' | 'reply' | 'other'
   readonly text: string
-}
-
-export interface Delivery {
-  readonly from: string
-  readonly to: string
-  /** One direction of one connection. */
-  readonly route: string
-  readonly sentAt: number
-  readonly cameAt: number
-  readonly bytes: Uint8Array
 }
 
 interface Captured {

@@ -1,16 +1,9 @@
 // The plan of a seed with a counter, a set and a map bucket. It has the faults of an atomic seed, except for clock faults,
 // which could end the idempotency window. Actor epochs are short, so that shares are folded during the run.
 
-import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
+import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
 import { atomicPlanOf } from '../atomic/plan.ts'
-import type { SeedPlan } from '../plans/seed-plan.ts'
-
-/** Each bucket is named after its type. */
-export const DATA_TYPES = ['counter', 'set', 'map'] as const
-
-export function isDataType(bucket: string): boolean {
-  return DATA_TYPES.some((name) => name === bucket)
-}
+import { DATA_TYPES, type SeedPlan } from '../../../src/simulator/plans/seed-plan.ts'
 
 export function dataTypePlanOf(seed: number): SeedPlan {
   const plan = atomicPlanOf(seed)
