@@ -6,6 +6,7 @@ import { posix } from 'node:path'
 import {
   LAYERED_FOLDERS,
   LOADS_USER_CODE,
+  MODEL_FOLDER,
   MODULES,
   OPEN_TO_ALL,
   PARTS,
@@ -21,6 +22,7 @@ import { checkSources, references, violation, type Source, type Violation } from
  */
 export function moduleOf(path: string): string | null {
   if (path.startsWith(UNSHIPPED_SIMULATOR)) return 'simulator'
+  if (MODEL_FOLDER.test(path)) return 'models'
   const [top, part, name] = path.replace(/\.tsx?$/, '').split('/')
   if (top !== 'src' || part === undefined) return null
   const modules = PARTS[part]

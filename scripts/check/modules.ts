@@ -10,7 +10,7 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
   simulator: null,
   clients: ['client', 'adapters', 'console'],
   server: ['http', 'resp', 'service', 'node', 'io'],
-  extensions: ['snapshots', 'atomic', 'data-types', 'cache', 'watch', 'key-commands'],
+  extensions: ['snapshots', 'atomic', 'data-types', 'cache', 'watch', 'key-commands', 'models'],
   dynamo: ['coordinator', 'repair', 'cluster', 'replica', 'storage', 'link'],
   support: [
     'protocol',
@@ -41,6 +41,12 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
  * as the rest, so that its seeds are deterministic too.
  */
 export const UNSHIPPED_SIMULATOR = 'scripts/simulator/'
+
+/**
+ * An extension keeps its pure half, with its value formats and messages, in a folder `model`. These folders together are the module `models`,
+ * so that a front end can use a format without the engine behind it.
+ */
+export const MODEL_FOLDER: RegExp = /^src\/extensions\/[^/]+\/model\//
 
 export interface AllowedImports {
   /** Modules whose values and types may be imported. */
@@ -79,6 +85,7 @@ export const SCRIPTS_THAT_RUN_TESTS: readonly string[] = [
 
 const BUCKET_SETTINGS = 'src/core/membership/bucket-settings.ts'
 const LOWER = ['protocol', 'ports', 'core']
+const BELOW_EXTENSIONS = ['models', 'coordinator', ...LOWER]
 const ENGINE = [
   'storage',
   'replica',
@@ -89,6 +96,7 @@ const ENGINE = [
   'cache',
   'watch',
   'key-commands',
+  'models',
   'cluster',
   'repair',
   'link',
@@ -113,7 +121,8 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   spelling: { values: [], packages: [], nodeModules: false },
   main: { values: ['cli'], packages: [], nodeModules: false },
   core: { values: [], packages: ['xxhash-wasm'], nodeModules: false },
-  capacity: { values: ['core'], packages: [], nodeModules: false },
+  models: { values: ['protocol', 'core'], types: ['coordinator'], packages: [], nodeModules: false },
+  capacity: { values: ['models', 'core'], packages: [], nodeModules: false },
   ports: { values: [], packages: [], nodeModules: false },
   schemas: { values: [], packages: ['typebox'], nodeModules: false },
   protocol: { values: ['core', 'message-pack'], types: ['schemas'] },
@@ -124,19 +133,19 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   replica: { values: ['storage', 'export-record', ...LOWER] },
   cluster: { values: ['link', 'storage', ...LOWER], types: ['telemetry'] },
   coordinator: { values: ['replica', 'link', 'semaphore', ...LOWER], types: ['export-record'] },
-  'key-commands': { values: LOWER },
-  atomic: { values: ['key-commands', 'coordinator', ...LOWER], types: ['replica', 'storage'] },
+  'key-commands': { values: ['models', ...LOWER] },
+  atomic: { values: ['key-commands', ...BELOW_EXTENSIONS], types: ['replica', 'storage'] },
   snapshots: {
-    values: ['atomic', 'coordinator', 'replica', 'storage', 'export-record', ...LOWER],
+    values: ['atomic', 'replica', 'storage', 'export-record', ...BELOW_EXTENSIONS],
     types: ['telemetry'],
   },
-  'data-types': { values: ['coordinator', ...LOWER], types: ['replica'] },
-  cache: { values: ['key-commands', 'coordinator', ...LOWER], types: ['link'] },
-  watch: { values: ['coordinator', 'semaphore', ...LOWER] },
+  'data-types': { values: BELOW_EXTENSIONS, types: ['replica'] },
+  cache: { values: ['key-commands', ...BELOW_EXTENSIONS], types: ['link'] },
+  watch: { values: ['replica', 'storage', 'semaphore', ...BELOW_EXTENSIONS] },
   repair: { values: ['replica', 'storage', 'link', 'export-record', ...LOWER] },
   node: { values: [...ENGINE, 'prefix-scope'], types: ['schemas'] },
   service: {
-    values: ['protocol', 'core', 'prefix-scope', 'narrowed-context', 'export-record'],
+    values: ['models', 'protocol', 'core', 'prefix-scope', 'narrowed-context', 'export-record'],
     types: ['node', 'coordinator', 'telemetry'],
     packages: [],
     nodeModules: false,
@@ -148,6 +157,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
       'config',
       'telemetry',
       'schemas',
+      'models',
       'protocol',
       'core',
       'message-pack',
@@ -159,7 +169,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     types: ['coordinator'],
   },
   resp: {
-    values: ['service', 'core', 'message-pack', 'binary-keys', 'semaphore', 'sliced-writes'],
+    values: ['service', 'models', 'core', 'message-pack', 'binary-keys', 'semaphore', 'sliced-writes'],
     types: ['node', 'key-commands', 'coordinator', 'telemetry', 'schemas'],
     packages: ['msgpackr', 'wasmoon-lua5.1'],
   },
@@ -179,7 +189,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     nodeModules: false,
   },
   simulator: {
-    values: ['client', 'service', 'node', 'coordinator', 'replica', 'storage', 'link', 'telemetry', ...LOWER],
+    values: ['client', 'service', 'node', 'replica', 'storage', 'link', 'telemetry', ...BELOW_EXTENSIONS],
     types: ['atomic', 'key-commands'],
   },
   command: { values: ['client', 'io'], types: ['schemas', 'http'], packages: ['undici'] },
@@ -191,6 +201,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
       'service',
       'io',
       'config',
+      'models',
       'core',
       'export-record',
       'prefix-scope',

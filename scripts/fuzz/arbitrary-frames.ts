@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import type { Arbitrary } from 'fast-check'
-import { type Lock, LOCK_ID_BYTES } from '../../src/core/atomic/lock.ts'
+import { type Lock, LOCK_ID_BYTES } from '../../src/extensions/atomic/model/lock.ts'
 import { WRITE_NUMBER_MAX, type WriteNumber } from '../../src/core/write-number.ts'
 import { ENDED_RUNS } from '../../src/support/protocol/history-messages.ts'
 import {
@@ -18,7 +18,7 @@ import {
   optional,
   type Shape,
 } from '../../src/support/protocol/layout.ts'
-import { MESSAGES } from '../../src/support/protocol/message-table.ts'
+import { MESSAGES } from '../../src/server/node/peer-protocol.ts'
 import {
   type Frame,
   GOODBYE_FRAME,

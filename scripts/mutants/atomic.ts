@@ -2,7 +2,7 @@
 
 import { type Edit, edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
 
-const WINDOW = 'core/atomic/result-window.ts'
+const WINDOW = 'extensions/atomic/model/result-window.ts'
 
 export const FLOOR_IS_IGNORED: Edit = edit(WINDOW, 'write.number < this.#floorOf(write.client)', 'false')
 
@@ -12,7 +12,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     guarantee: 'G19',
     edits: [
       edit(
-        'core/atomic/paxos.ts',
+        'extensions/atomic/model/paxos.ts',
         'export function chosenOf(primaries: Primaries, reports: ReadonlyMap<string, Held>): Held | null {\n',
         'export function chosenOf(primaries: Primaries, reports: ReadonlyMap<string, Held>): Held | null {\n  if (isQuorum(primaries, (member) => reports.has(member))) return newestOf(reports.values())\n',
       ),
@@ -65,7 +65,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     needs: fault('split-minds'),
     edits: [
       edit(
-        'core/atomic/paxos.ts',
+        'extensions/atomic/model/paxos.ts',
         'hasMajorityOf(readers, counts) && (others === null || hasMajorityOf(others, counts))',
         'hasMajorityOf(readers, counts) || (others !== null && hasMajorityOf(others, counts))',
       ),
@@ -87,7 +87,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     guarantee: 'G19',
     edits: [
       edit(
-        'core/atomic/proposal.ts',
+        'extensions/atomic/model/proposal.ts',
         'base ?? { revision: ballot, value: null }',
         'base ?? { revision: 0, value: null }',
       ),
@@ -114,7 +114,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     guarantee: 'G19',
     edits: [
       edit(
-        'core/atomic/proposal.ts',
+        'extensions/atomic/model/proposal.ts',
         'if (base === null || first === undefined) return null',
         'if (base === null || first !== 0) return null',
       ),
@@ -131,7 +131,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     guarantee: 'G19',
     edits: [
       edit(
-        'core/atomic/proposal.ts',
+        'extensions/atomic/model/proposal.ts',
         'if (earlier !== null) return earlier',
         "if (earlier === 'mismatch') return earlier",
       ),
@@ -149,7 +149,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     needs: fault('all-clocks-step'),
     edits: [
       edit(
-        'core/atomic/proposal.ts',
+        'extensions/atomic/model/proposal.ts',
         'isChange = isRemembering || cell !== first ||',
         'isChange = isRemembering || cell.revision !== afterExpiry(first, nowMs).revision ||',
       ),
@@ -183,7 +183,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     guarantee: 'G19',
     edits: [
       edit(
-        'core/atomic/steps.ts',
+        'extensions/key-commands/model/steps.ts',
         "result.status === 'unmet' ? result : null",
         "result.status === 'unmet' ? null : null",
       ),
@@ -192,6 +192,12 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-guard-misses-deleted-write',
     guarantee: 'G19',
-    edits: [edit('core/atomic/steps.ts', "(next === before.value && step.op !== 'clear')", 'next === before.value')],
+    edits: [
+      edit(
+        'extensions/key-commands/model/steps.ts',
+        "(next === before.value && step.op !== 'clear')",
+        'next === before.value',
+      ),
+    ],
   },
 ]

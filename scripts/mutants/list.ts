@@ -735,12 +735,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'counter-retries-count-twice',
     guarantee: 'G20',
-    edits: [edit('core/data-types/tally.ts', 'first?.amount === attempt.amount &&', 'first?.amount === 0n &&')],
+    edits: [
+      edit('extensions/data-types/model/tally.ts', 'first?.amount === attempt.amount &&', 'first?.amount === 0n &&'),
+    ],
   },
   {
     name: 'counter-drops-attempts-early',
     guarantee: 'G20',
-    edits: [edit('core/data-types/floors.ts', 'write === null || !isFloorSettled', 'write === null')],
+    edits: [edit('extensions/data-types/model/floors.ts', 'write === null || !isFloorSettled', 'write === null')],
   },
   {
     name: 'counter-forgets-floor',
@@ -782,7 +784,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G20',
     edits: [
       edit(
-        'core/data-types/tally.ts',
+        'extensions/data-types/model/tally.ts',
         'isLater ? b.base : a.base',
         '{ ...(isLater ? b.base : a.base), sum: a.base.sum + b.base.sum }',
       ),
@@ -792,7 +794,11 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'sets-merge-by-union',
     guarantee: 'G20',
     edits: [
-      edit('core/data-types/collection.ts', '!b.seen.has(dot) || theirs', '!b.seen.has(dot) || a !== b || theirs'),
+      edit(
+        'extensions/data-types/model/collection.ts',
+        '!b.seen.has(dot) || theirs',
+        '!b.seen.has(dot) || a !== b || theirs',
+      ),
     ],
   },
   {
@@ -800,7 +806,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G20',
     edits: [
       edit(
-        'core/data-types/data-type.ts',
+        'extensions/data-types/model/data-type.ts',
         'isForeign(version)) continue',
         'isForeign(version) || isMarker(version)) continue',
       ),
@@ -809,11 +815,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'removals-expire',
     guarantee: 'G20',
-    edits: [edit('core/data-types/data-type.ts', 'return removedAtMsOf(version) > 0', 'return isMarker(version)')],
+    edits: [
+      edit('extensions/data-types/model/data-type.ts', 'return removedAtMsOf(version) > 0', 'return isMarker(version)'),
+    ],
   },
   {
     name: 'live-values-become-markers',
     guarantee: 'G1, G2, G9, G15',
-    edits: [edit('core/data-types/expiry.ts', '(expiresAtMs ?? Infinity) >= beforeMs', 'expiresAtMs === null')],
+    edits: [edit('core/causality/expiry.ts', '(expiresAtMs ?? Infinity) >= beforeMs', 'expiresAtMs === null')],
   },
 ]

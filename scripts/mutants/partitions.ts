@@ -49,7 +49,9 @@ export const PARTITION_ONLY_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-increment-counts-twice',
     guarantee: 'G19',
-    edits: [edit('core/atomic/steps.ts', 'before + (step.by ?? 0n)', 'before + 2n * (step.by ?? 0n)')],
+    edits: [
+      edit('extensions/key-commands/model/steps.ts', 'before + (step.by ?? 0n)', 'before + 2n * (step.by ?? 0n)'),
+    ],
   },
   {
     name: 'atomic-read-asks-one-replica',
@@ -67,7 +69,7 @@ export const PARTITION_ONLY_MUTANTS: readonly Mutant[] = [
     guarantee: 'G20',
     edits: [
       edit(
-        'core/data-types/tally.ts',
+        'extensions/data-types/model/tally.ts',
         'unite(a.shares, b.shares,',
         'unite(b.shares.length > 0 ? [] : a.shares, b.shares,',
       ),

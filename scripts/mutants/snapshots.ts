@@ -7,7 +7,7 @@ const COORDINATOR = 'extensions/snapshots/snapshot-coordinator.ts'
 const HOLDER = 'extensions/snapshots/holder.ts'
 const LISTING = 'extensions/snapshots/listing.ts'
 const MARKED_STATE = 'extensions/snapshots/marked-state.ts'
-const RESOLUTION = 'core/atomic/snapshot.ts'
+const RESOLUTION = 'extensions/snapshots/model/snapshot.ts'
 
 export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   mutant(

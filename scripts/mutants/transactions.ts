@@ -5,8 +5,8 @@ import { type Edit, edit, fault, type Mutant } from './mutant.ts'
 
 const TRANSACTION = 'extensions/atomic/transaction.ts'
 const LOCKS = 'extensions/atomic/locks.ts'
-const LOCK = 'core/atomic/lock.ts'
-const PROPOSAL = 'core/atomic/proposal.ts'
+const LOCK = 'extensions/atomic/model/lock.ts'
+const PROPOSAL = 'extensions/atomic/model/proposal.ts'
 const SWEEPER = 'extensions/atomic/sweeper.ts'
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
@@ -168,7 +168,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ({ seed }) => seed % 2 === 1,
   ),
   mutant('listing-ignores-lock', [
-    edit('dynamo/replica/listed-key.ts', 'isLockedVersion) ? null :', 'isLockedVersion) ? false :'),
+    edit('dynamo/replica/listed-key.ts', 'formats.isLocked) ? null :', 'formats.isLocked) ? false :'),
   ]),
 ]
 

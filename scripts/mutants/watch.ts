@@ -56,7 +56,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     name: 'clock-report-keeps-live-clock',
     guarantee: 'G23',
-    edits: [edit('dynamo/replica/clock-reports.ts', 'clock && clock.clone()', 'clock')],
+    edits: [edit('extensions/watch/clock-reports.ts', 'clock && clock.clone()', 'clock')],
   },
   {
     name: 'rollback-within-a-run-unnoticed',

@@ -6,8 +6,8 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type * as LocksModule from '../../src/extensions/atomic/locks.ts'
-import type { Locking } from '../../src/core/atomic/lock.ts'
-import type { CommandReply } from '../../src/support/protocol/atomic-messages.ts'
+import type { Locking } from '../../src/extensions/atomic/model/lock.ts'
+import type { CommandReply } from '../../src/extensions/atomic/model/messages.ts'
 
 const lockedBucket = new URL(import.meta.url).searchParams.get('bucket')
 // Release 0.4.0 has no folder `extensions`.

@@ -2,7 +2,6 @@
 
 import { describe, expect, test, vi } from 'vitest'
 import { invariant, onBug, QuorateError, race, reportIfBug } from '../../src/errors.ts'
-import { REPLIES } from '../../src/support/protocol/message-table.ts'
 import { TombstoneGc } from '../../src/dynamo/repair/tombstone-gc.ts'
 import { Judge, WORKLOADS } from '../../scripts/simulator/crash-points/sweep.ts'
 import { runSeed } from '../../src/simulator/run.ts'
@@ -10,6 +9,7 @@ import { SimulatedCluster } from '../../src/simulator/simulated-cluster.ts'
 import { VirtualTime } from '../../src/simulator/machines/virtual-clock.ts'
 import { Storage } from '../../src/dynamo/storage/storage.ts'
 import { ValueSpiller } from '../../src/dynamo/storage/values/value-spiller.ts'
+import { FRAME_CODEC } from '../../src/server/node/peer-protocol.ts'
 
 const breakSilently = (): Promise<void> => Promise.try(() => invariant(false, 'planted')).catch(() => {})
 
@@ -73,8 +73,9 @@ test('a seed reports a broken invariant that a background loop catches, once', a
 })
 
 test('a seed fails when a node sends a frame that its peer would reject', async () => {
-  const pack = REPLIES.pack.bind(REPLIES)
-  vi.spyOn(REPLIES, 'pack').mockImplementation((head, reply) =>
+  const { replies } = FRAME_CODEC
+  const pack = replies.pack.bind(replies)
+  vi.spyOn(replies, 'pack').mockImplementation((head, reply) =>
     pack(head, reply.type === 'write' ? { ...reply, siblings: -1 } : reply),
   )
   const { violations } = await runSeed(1)

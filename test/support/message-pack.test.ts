@@ -7,7 +7,7 @@ import { expect, test, vi } from 'vitest'
 import { codecOf } from '../../src/clients/client/values/codecs.ts'
 import { requestFormat } from '../../src/server/http/batch/formats.ts'
 import { unpack } from '../../src/support/message-pack.ts'
-import { decodeFrame, encodeFrame } from '../../src/support/protocol/codec.ts'
+import { decodeFrame, encodeFrame } from '../../src/server/node/peer-protocol.ts'
 import { decodeProgram, decodeReply, packReply, programStep } from '../../src/server/resp/program-codec.ts'
 
 vi.hoisted(() => vi.stubEnv('MSGPACKR_NATIVE_ACCELERATION_DISABLED', 'true'))

@@ -11,7 +11,7 @@ import { PauseDetector } from '../../../src/dynamo/link/pause-detector.ts'
 import { SlowMembers } from '../../../src/dynamo/link/slow-members.ts'
 import type { Clock } from '../../../src/support/ports/clock.ts'
 import type { Connection } from '../../../src/support/ports/transport.ts'
-import { encodeFrame } from '../../../src/support/protocol/codec.ts'
+import { encodeFrame, FRAME_CODEC } from '../../../src/server/node/peer-protocol.ts'
 import { type HelloFrame, PROTOCOL_VERSION } from '../../../src/support/protocol/messages.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { about, type Harness, harness, honest, assertProperty } from '../harness.ts'
@@ -70,6 +70,7 @@ function meet(bytes: Buffer, greets: boolean): Met {
   const environment: LinkEnvironment = {
     clock,
     random,
+    codec: FRAME_CODEC,
     logger: SILENT_LOGGER,
     schedule: (flush) => flush(),
     settings: DEFAULT_LINK_SETTINGS,

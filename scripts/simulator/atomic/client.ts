@@ -4,10 +4,8 @@
 import { hash64, hexOf } from '../../../src/core/hash64.ts'
 import { numberedKeyOf } from '../../../src/dynamo/coordinator/write/idempotency.ts'
 import type {
-  Checked,
   Operations,
   DeleteOutcome,
-  ExecuteOutcome,
   GetOutcome,
   IncrementOutcome,
   Precondition,
@@ -15,6 +13,8 @@ import type {
   RetryOptions,
   TouchOutcome,
 } from '../../../src/dynamo/coordinator/operations.ts'
+import type { Checked } from '../../../src/extensions/atomic/model/operations.ts'
+import type { ExecuteOutcome } from '../../../src/extensions/key-commands/model/operations.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
 import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { checkForwardedAvailability } from '../checkers/replication/forwarded-availability.ts'

@@ -1,6 +1,6 @@
 // Generates the commands that only the Redis port sends. Each step comes with its meaning for the linearizability checker.
 
-import { GET, type Step, type StepResult } from '../../../src/core/atomic/steps.ts'
+import { GET, type Step, type StepResult } from '../../../src/extensions/key-commands/model/steps.ts'
 import type { Expiry, Step as Meaning, Operation } from '../checkers/atomic/linearizability.ts'
 import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { TTLS_MS } from './plan.ts'

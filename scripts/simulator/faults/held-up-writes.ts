@@ -5,10 +5,10 @@
 // legitimately count twice.
 
 import type { Operations, GetOutcome, KeyOptions, RetryOptions } from '../../../src/dynamo/coordinator/operations.ts'
-import { RESULTS_MAX } from '../../../src/core/atomic/result-window.ts'
+import { RESULTS_MAX } from '../../../src/extensions/atomic/model/result-window.ts'
 import { TOKEN_TOMBSTONES_MAX } from '../../../src/core/causality/attempts.ts'
-import { UPDATES_REMEMBERED } from '../../../src/core/data-types/collection.ts'
-import { INCREMENTS_REMEMBERED } from '../../../src/core/data-types/tally.ts'
+import { UPDATES_REMEMBERED } from '../../../src/extensions/data-types/model/collection.ts'
+import { INCREMENTS_REMEMBERED } from '../../../src/extensions/data-types/model/tally.ts'
 import type { ConflictMode } from '../../../src/core/causality/merge-policy.ts'
 import { invariant } from '../../../src/errors.ts'
 import type { Host, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'

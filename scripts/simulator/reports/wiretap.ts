@@ -5,7 +5,7 @@ import { crc32 } from 'node:zlib'
 import { decodeKeyState } from '../../../src/core/causality/key-state.ts'
 import { partitionOf } from '../../../src/core/ring/partition.ts'
 import type { BatchedRead } from '../../../src/support/protocol/batch-messages.ts'
-import { decodeFrame } from '../../../src/support/protocol/codec.ts'
+import { decodeFrame } from '../../../src/server/node/peer-protocol.ts'
 import {
   CHECK_BYTES,
   type Frame,

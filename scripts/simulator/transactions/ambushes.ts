@@ -3,9 +3,9 @@
 // clock or a crash can give it too.
 
 import type { Locks } from '../../../src/extensions/atomic/locks.ts'
-import { takesLock } from '../../../src/core/atomic/lock.ts'
+import { takesLock } from '../../../src/extensions/atomic/model/lock.ts'
 import { sleep } from '../../../src/support/ports/clock.ts'
-import type { CommandReply } from '../../../src/support/protocol/atomic-messages.ts'
+import type { CommandReply } from '../../../src/extensions/atomic/model/messages.ts'
 import type { Operator } from '../../../src/simulator/faults/operator.ts'
 import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'

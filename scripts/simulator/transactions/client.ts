@@ -1,8 +1,12 @@
 // A client of the workload of transactions. It sends lists of operations, programs that do the same, and listings, and
 // records them in their group's history.
 
-import type { KeyOperation, TransactionProgram, TransactOutcome } from '../../../src/dynamo/coordinator/operations.ts'
-import { applyStep, type Cell, GET } from '../../../src/core/atomic/steps.ts'
+import type {
+  KeyOperation,
+  TransactionProgram,
+  TransactOutcome,
+} from '../../../src/extensions/atomic/model/operations.ts'
+import { applyStep, type Cell, GET } from '../../../src/extensions/key-commands/model/steps.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
 import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { answerOf, type AtomicClient, type Attempted, type ExpiryOf, type Request } from '../atomic/client.ts'

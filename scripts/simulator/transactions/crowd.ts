@@ -1,7 +1,7 @@
 // Many callers that each add 1 to the same hot key and to a key of their own, in one transaction. The checker of strict
 // serializability could not search so concurrent a history, but the counters show whether every commit is whole and in turn.
 
-import type { KeyOperation, TransactOutcome } from '../../../src/dynamo/coordinator/operations.ts'
+import type { KeyOperation, TransactOutcome } from '../../../src/extensions/atomic/model/operations.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
 import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { valueOf } from '../../../src/simulator/atomic/values.ts'

@@ -3,7 +3,7 @@
 // no lock may remain, transactions must succeed, also in a crowd, and each group's history must be strictly serializable (G25).
 // Other clients take snapshots all the while (`snapshots.ts`).
 
-import { isLocked } from '../../../src/core/atomic/register.ts'
+import { isLocked } from '../../../src/extensions/atomic/model/register.ts'
 import { decodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { invariant } from '../../../src/errors.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'

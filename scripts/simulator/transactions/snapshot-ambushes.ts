@@ -5,7 +5,7 @@
 import { NOT_SENT } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'
 import { sleep } from '../../../src/support/ports/clock.ts'
-import type { HoldRequest, ResumeRequest } from '../../../src/support/protocol/snapshot-messages.ts'
+import type { HoldRequest, ResumeRequest } from '../../../src/extensions/snapshots/model/messages.ts'
 import type { Operator } from '../../../src/simulator/faults/operator.ts'
 import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'

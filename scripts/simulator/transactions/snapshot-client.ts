@@ -1,6 +1,6 @@
 // A client that takes, reads and ends snapshots. It records what it reads.
 
-import type { SnapshotValue } from '../../../src/dynamo/coordinator/operations.ts'
+import type { SnapshotValue } from '../../../src/extensions/snapshots/model/operations.ts'
 import { ANONYMOUS } from '../../../src/server/service/access-control.ts'
 import type { KvService } from '../../../src/server/service/kv-service.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'

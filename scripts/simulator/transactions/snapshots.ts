@@ -1,7 +1,7 @@
 // The snapshots of a seed with transactions. Clients take them during the faults, read them slowly and more than once while
 // the keys change, and end or abandon them. One more is taken at rest. Each must show one instant of the history (G26).
 
-import type { KeyOperation } from '../../../src/dynamo/coordinator/operations.ts'
+import type { KeyOperation } from '../../../src/extensions/atomic/model/operations.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
 import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { checkUnusedSnapshotsEnd } from '../checkers/atomic/snapshot-bounds.ts'

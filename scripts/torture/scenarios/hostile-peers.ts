@@ -4,7 +4,7 @@
 
 import { encodeTable } from '../../../src/dynamo/cluster/members/table-encoding.ts'
 import { writeLength } from '../../../src/dynamo/link/framing.ts'
-import { encodeFrame } from '../../../src/support/protocol/codec.ts'
+import { encodeFrame } from '../../../src/server/node/peer-protocol.ts'
 import { type HelloFrame, LENGTH_BYTES, PROTOCOL_VERSION } from '../../../src/support/protocol/messages.ts'
 import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'

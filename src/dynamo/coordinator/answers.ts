@@ -26,11 +26,11 @@ import { isReferenced } from '../../core/causality/value-ref.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
 import { entityTag } from '../../core/causality/key-state-digest.ts'
-import { hasRemovals } from '../../core/data-types/data-type.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
 import { writeGuarantee } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import type { WriteTally } from '../../core/quorum/write-tally.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
 import { type OtherPrimaries, type KeyPlan, receiptOf } from './plan.ts'
@@ -60,7 +60,12 @@ function aliasesOf(versions: readonly Version[], held: readonly Version[]): Foun
 }
 
 /** The answer to a GET. Its context is the union of the client's context, `given`, and the result of this read. */
-export function answerOf(plan: KeyPlan, found: ReadResult, given?: CausalContext): Found | NotFound {
+export function answerOf(
+  formats: ValueFormats,
+  plan: KeyPlan,
+  found: ReadResult,
+  given?: CausalContext,
+): Found | NotFound {
   const held = found.keyState.versions
   const receipt = readReceipt(plan, found)
   const versions = shown(found)
@@ -73,9 +78,9 @@ export function answerOf(plan: KeyPlan, found: ReadResult, given?: CausalContext
       receipt,
       ...expiredVersionIn(plan, held),
     }
-  const etag = shownTag(versions, held)
+  const etag = shownTag(formats, versions, held)
   const answer: Found = { type: 'found', versions, context, etag, aliases: aliasesOf(versions, held), receipt }
-  if (held.length === versions.length || !held.some(hasRemovals)) return answer
+  if (held.length === versions.length || !held.some(formats.hasRemovals)) return answer
   return { ...answer, removals: { versions: held, asOfMs: found.asOfMs } }
 }
 
@@ -95,9 +100,9 @@ function removalTimeOf(versions: readonly Version[]): number | undefined {
 }
 
 /** The ETag of the shown versions. For a counter, set or map it also covers removals in hidden versions. */
-export function shownTag(versions: readonly Version[], held: readonly Version[]): string {
+export function shownTag(formats: ValueFormats, versions: readonly Version[], held: readonly Version[]): string {
   if (held.length === versions.length) return entityTag(versions)
-  const removing = held.filter((version) => hasRemovals(version) && !versions.includes(version))
+  const removing = held.filter((version) => formats.hasRemovals(version) && !versions.includes(version))
   return removing.length === 0 ? entityTag(versions) : hexOf(hash64(`${entityTag(versions)} ${entityTag(removing)}`))
 }
 
@@ -167,6 +172,7 @@ export function fits(context: CausalContext): boolean {
  * the client may have received the ETag of any attempt of a write.
  */
 export function preconditionFails(
+  formats: ValueFormats,
   precondition: Precondition | undefined,
   versions: readonly Version[],
   held: readonly Version[],
@@ -178,7 +184,7 @@ export function preconditionFails(
   const current = entityTag(versions)
   const aliases = aliasesOf(versions, held)
   // A client may hold an ETag of release 0.2.0, which ignores removals, so accept both forms.
-  const withRemovals = shownTag(versions, held)
+  const withRemovals = shownTag(formats, versions, held)
   return !precondition.etags.some((etag) => etag === current || etag === withRemovals || aliases?.get(etag) === current)
 }
 

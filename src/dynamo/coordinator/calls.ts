@@ -45,29 +45,3 @@ export function sizeOf({ items }: Pick<Call, 'items'>): number {
 
 /** Starts calls to one bucket, in order, and never throws. */
 export type Run = (calls: readonly Call[]) => void
-
-/** Each method of `Operations` calls `run` with a batch of one call. */
-export interface Coordinator extends Operations {
-  readonly run: Run
-}
-
-export function coordinatorOf(run: Run): Coordinator {
-  const alone =
-    <M extends Method>(method: M) =>
-    (options: OptionsOf<M>): Promise<OutcomeOf<M>> =>
-      new Promise((resolve, reject) => run([{ method, options, resolve, reject } as Call]))
-  return {
-    run,
-    get: alone('get'),
-    put: alone('put'),
-    delete: alone('delete'),
-    touch: alone('touch'),
-    increment: alone('increment'),
-    execute: alone('execute'),
-    transact: alone('transact'),
-    leaseRead: alone('leaseRead'),
-    renewLease: alone('renewLease'),
-    update: alone('update'),
-    list: alone('list'),
-  }
-}

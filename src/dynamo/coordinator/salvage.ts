@@ -29,7 +29,9 @@ export async function salvage(deps: ReadingDeps, plan: KeyPlan): Promise<GetOutc
     hinted: 0,
     mayMissWrites: true,
   }
-  return isValueLost(found) ? { type: 'value-lost', receipt: readReceipt(plan, found) } : answerOf(plan, found)
+  return isValueLost(found)
+    ? { type: 'value-lost', receipt: readReceipt(plan, found) }
+    : answerOf(deps.formats, plan, found)
 }
 
 /**

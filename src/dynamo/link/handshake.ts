@@ -5,7 +5,7 @@
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { escapeText } from '../../support/escape-text.ts'
-import { encodeFrame } from '../../support/protocol/codec.ts'
+import { encodeHello } from '../../support/protocol/codec.ts'
 import { PROTOCOL_VERSION } from '../../support/protocol/messages.ts'
 import type { Frame, GoodbyeFrame, HelloFrame, ProofFrame } from '../../support/protocol/messages.ts'
 
@@ -81,7 +81,7 @@ export class Handshake {
   #sendHello(isAnonymous: boolean): Uint8Array {
     const hello = isAnonymous ? { ...this.hello, clusterId: null } : this.hello
     this.#isAnonymous = isAnonymous
-    this.#sent = encodeFrame(hello)
+    this.#sent = encodeHello(hello)
     this.#send(hello, this.#sent)
     return this.#sent
   }

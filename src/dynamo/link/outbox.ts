@@ -5,8 +5,7 @@
 
 import { crc32 } from 'node:zlib'
 import type { Connection } from '../../support/ports/transport.ts'
-import { packFrame } from '../../support/protocol/codec.ts'
-import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART } from '../../support/protocol/messages.ts'
+import { CHECK_BYTES, LENGTH_BYTES, PART } from '../../support/protocol/messages.ts'
 import { HEAD_BYTES, writeHead, writeLength } from './framing.ts'
 
 /** Runs `flush` later in this turn or at its end. */
@@ -63,9 +62,8 @@ export class Outbox {
     return this.#pieceBytes + this.#to - this.#from + this.#largeBytes
   }
 
-  /** Queues a frame. Returns the size of the frame's body. If that exceeds `bytesMax`, nothing was queued. */
-  send(frame: Frame, bytesMax: number): number {
-    const body = packFrame(frame)
+  /** Queues a frame's body, as `packFrame` returns it. Returns its size. If that exceeds `bytesMax`, nothing was queued. */
+  send(body: Buffer | Uint8Array[], bytesMax: number): number {
     if (Array.isArray(body)) {
       const length = body.reduce((sum, chunk) => sum + chunk.length, 0)
       if (length <= bytesMax) this.#sendLarge(body, length)

@@ -4,6 +4,7 @@
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import { GROWTH_MAX, UNION_REPLICAS_MAX } from '../../support/protocol/bounds.ts'
+import type { FrameCodec } from '../../support/protocol/codec.ts'
 import type { GoodbyeFrame, HelloFrame } from '../../support/protocol/messages.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import type { LinkCounters } from './counters.ts'
@@ -175,6 +176,7 @@ export interface LinkEnvironment {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
+  readonly codec: FrameCodec
   readonly schedule: Schedule
   readonly settings: LinkSettings
   readonly hooks: LinkHooks

@@ -11,7 +11,7 @@ import { keyStateDigest, NOTHING_DIGEST } from '../../core/causality/key-state-d
 import { keyStateOf } from '../../core/causality/record.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'
-import { contentBytesOf, withExpiryMarkers } from '../../core/data-types/expiry.ts'
+import { contentBytesOf, withExpiryMarkers } from '../../core/causality/expiry.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import type { StoredHint } from '../storage/format/entries.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
@@ -95,7 +95,7 @@ export class HintTrimming {
   /** Replaces the hint's expired versions with expiry markers. Returns whether the hint changed. */
   #mark(hint: StoredHint, known: HintFacts, mode: ConflictMode, beforeMs: number): boolean {
     const held = decodeKeyState(hint.keyState)
-    const versions = withExpiryMarkers(held.versions, mode, beforeMs)
+    const versions = withExpiryMarkers(this.#deps.replica.formats, held.versions, mode, beforeMs)
     if (versions !== held.versions) return this.#deps.storage.hints.replace(hint, { ...held, versions })
     const expiries = versions.map(({ expiresAtMs }) => expiresAtMs ?? Infinity)
     known.expiresAtMs = Math.min(...expiries.filter((atMs) => atMs >= beforeMs))

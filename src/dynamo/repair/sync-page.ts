@@ -4,7 +4,6 @@
 // Invariant: the scan never yields between reading a record and reading its clock. A record is meaningful only with the
 // current clock, which may change during any yield.
 
-import { asCopies } from '../../core/atomic/register.ts'
 import { ByteReader, ByteWriter, kept, TAIL_BYTES_MIN } from '../../core/bytes.ts'
 import type { Dot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -17,6 +16,7 @@ import { type Hash64, hash64FromHex, hexOf } from '../../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import { invariant, reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { SyncReply, SyncRequest } from '../../support/protocol/repair-messages.ts'
@@ -33,6 +33,7 @@ import { TimeSlicer, WORK } from './throttle.ts'
 export interface SyncPageDeps {
   readonly clock: Clock
   readonly storage: Storage
+  readonly formats: ValueFormats
   readonly clusterView: () => ClusterView | null
   /** Receives the duration of each slice. */
   readonly noteWork: (ms: number) => void
@@ -159,10 +160,10 @@ class PageReader {
     if (record.versions.some(isReferenced)) {
       this.#addFromDisk(entry, record, clock)
     } else if (entry.bytes.length < TAIL_BYTES_MIN && this.#canPack(record)) {
-      this.#packed.add(bucket, key, encodeRecord(form === 'as-copies' ? asCopies(record) : record))
+      this.#packed.add(bucket, key, encodeRecord(form === 'as-copies' ? this.#deps.formats.asCopies(record) : record))
     } else {
       const held = keyStateOf(record, clock)
-      const keyState = encodeKeyState(form === 'as-copies' ? asCopies(held) : held)
+      const keyState = encodeKeyState(form === 'as-copies' ? this.#deps.formats.asCopies(held) : held)
       this.#records.push({ bucket, key, keyState })
       this.#recordBytes += key.length + keyState.length
     }

@@ -2,8 +2,8 @@
 // delete needs room before it frees any. The disk keeps a reserve for such changes, and the rules here say what a change
 // frees and whether it may use that reserve.
 
-import { isLockedVersion } from '../../core/atomic/register.ts'
 import type { KeyRecord, Merged } from '../../core/causality/record.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import { REMOVAL_BYTES_MAX, type StorageSpace } from '../storage/storage-space.ts'
 import { loggedBytesOf, storedBytesOf } from './write-limits.ts'
 
@@ -13,6 +13,7 @@ import { loggedBytesOf, storedBytesOf } from './write-limits.ts'
  */
 export function mergeFitsOnDisk(
   space: StorageSpace,
+  formats: ValueFormats,
   before: KeyRecord | undefined,
   { record, stored, changed }: Merged,
   isRemoval: boolean = false,
@@ -32,7 +33,9 @@ export function mergeFitsOnDisk(
   const freesLittle = freedBytes < REMOVAL_BYTES_MAX
   if (freesLittle && space.isReserveSpent) return false
 
-  const replacedBytes = replacedBytesOf(before, bytes, freedBytes, isRemoval)
+  // The write of a committed transaction cannot be refused, so it may use the reserve as if it added nothing.
+  const releasesLock = isRemoval && before?.versions.some(formats.isLocked) === true
+  const replacedBytes = releasesLock ? bytes : replacedBytesOf(before, freedBytes)
   const mayUseReserve = isRemoval || !stored
   return space.fitsOnDisk(bytes, replacedBytes, mayUseReserve, isFromFullSync)
 }
@@ -54,16 +57,6 @@ function freedBytesOf(
 }
 
 /** The size of the logged values that the change replaces, or null if it frees nothing. */
-function replacedBytesOf(
-  before: KeyRecord | undefined,
-  loggedBytes: number,
-  freedBytes: number,
-  isRemoval: boolean,
-): number | null {
-  if (before === undefined) return null
-  // The write of a committed transaction cannot be refused, so it may use the reserve as if it added nothing.
-  const releasesLock = isRemoval && before.versions.some(isLockedVersion)
-  if (releasesLock) return loggedBytes
-  if (freedBytes < 0) return null
-  return loggedBytesOf(before.versions)
+function replacedBytesOf(before: KeyRecord | undefined, freedBytes: number): number | null {
+  return before === undefined || freedBytes < 0 ? null : loggedBytesOf(before.versions)
 }

@@ -185,7 +185,9 @@ class HashOrderScan {
           this.#end = { hash: last.hash, key: last.key }
           break
         }
-        const key = this.lines ? this.lines.list(partition, entry) : listedKeyOfEntry(entry, this.#nowMs)
+        const key = this.lines
+          ? this.lines.list(partition, entry)
+          : listedKeyOfEntry(this.#deps.formats, entry, this.#nowMs)
         if (key !== null) this.#keys.push(key)
       }
       if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
@@ -202,7 +204,7 @@ class HashOrderScan {
     for (const entry of this.#deps.memtable.scanBucket(partition, this.#request.bucket, needsDecoding, start)) {
       if (entry !== null) {
         const record = decodeRecord(entry.bytes)
-        counter.add(entry.hash.hi, record, livenessOf(record, this.#nowMs))
+        counter.add(entry.hash.hi, record, livenessOf(this.#deps.formats, record, this.#nowMs))
         this.#recordsSincePause += DECODING_WEIGHT
       }
       if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
@@ -319,7 +321,7 @@ function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, inde
     const partition = ring.partitionIdOf(bucket, key, settings.n)
     if (!includesPartition(wanted, partitionOf(partition))) continue
     const entry = memtable.peek(partition, bucket, key)
-    const listed = entry && listedKeyOfEntry(entry, nowMs)
+    const listed = entry && listedKeyOfEntry(deps.formats, entry, nowMs)
     if (listed) keys.push(listed)
   }
   return { type: 'scan', keys, end, bootstrapping, resyncing }

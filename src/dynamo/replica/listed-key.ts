@@ -1,6 +1,5 @@
 // What a replica lists of one record: the key, a digest of its versions, and whether it has a live value.
 
-import { isLockedVersion } from '../../core/atomic/register.ts'
 import { Split } from '../../core/bytes.ts'
 import { liveOf, NO_TOKEN_TOMBSTONES } from '../../core/causality/attempts.ts'
 import type { KeyRecord } from '../../core/causality/record.ts'
@@ -8,6 +7,7 @@ import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { peekDot, peekExpiry } from '../../core/causality/record-peeking.ts'
 import { hexOf } from '../../core/hash64.ts'
 import { keyDigest } from '../../core/merkle/key-digest.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import type { ListedKey } from '../../support/protocol/listing-messages.ts'
 import type { MemtableEntry, ScanPosition } from '../storage/memtable/memtable.ts'
 import { digestOf } from './partition-index.ts'
@@ -19,21 +19,26 @@ export type ListedKeyDraft = { -readonly [Name in keyof ListedKey]: ListedKey[Na
  * Builds a record's listing entry. Returns null for a stub (a record with only causal history), which is equivalent to
  * no record.
  */
-export function listedKeyOf({ hash, key }: ScanPosition, record: KeyRecord, nowMs: number): ListedKeyDraft | null {
+export function listedKeyOf(
+  formats: ValueFormats,
+  { hash, key }: ScanPosition,
+  record: KeyRecord,
+  nowMs: number,
+): ListedKeyDraft | null {
   const digest = digestOf(hash, record)
   if (digest === null) return null
-  return { hash: hexOf(hash), key, digest: hexOf(digest), live: livenessOf(record, nowMs) }
+  return { hash: hexOf(hash), key, digest: hexOf(digest), live: livenessOf(formats, record, nowMs) }
 }
 
 /** Like `listedKeyOf`, from the stored bytes. A record that holds only one live value is not decoded. */
-export function listedKeyOfEntry(entry: MemtableEntry, nowMs: number): ListedKey | null {
+export function listedKeyOfEntry(formats: ValueFormats, entry: MemtableEntry, nowMs: number): ListedKey | null {
   const { hash, key, bytes } = entry
   const head = bytes instanceof Split ? bytes.head : bytes
   const dot = peekExpiry(head, 0) > nowMs ? peekDot(head, 0) : null
-  if (dot === null) return listedKeyOf(entry, decodeRecord(bytes), nowMs)
+  if (dot === null) return listedKeyOf(formats, entry, decodeRecord(bytes), nowMs)
   return { hash: hexOf(hash), key, digest: hexOf(keyDigest(hash, [{ dot }], NO_TOKEN_TOMBSTONES)), live: true }
 }
 
-export function livenessOf({ versions }: KeyRecord, nowMs: number): ListedKey['live'] {
-  return versions.some(isLockedVersion) ? null : liveOf(versions, nowMs).length > 0
+export function livenessOf(formats: ValueFormats, { versions }: KeyRecord, nowMs: number): ListedKey['live'] {
+  return versions.some(formats.isLocked) ? null : liveOf(versions, nowMs).length > 0
 }

@@ -7,6 +7,7 @@ import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.
 import { unstrip } from '../../core/causality/record-pruning.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { MemtableEntry } from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
@@ -20,6 +21,7 @@ import { storedBytesOf } from './write-limits.ts'
 
 export interface MaintenanceDeps {
   readonly storage: Storage
+  readonly formats: ValueFormats
   readonly indexes: PartitionIndexes
   readonly records: Records
   readonly evictor: Evictor
@@ -30,6 +32,7 @@ export interface MaintenanceDeps {
 
 export class Maintenance {
   readonly #storage: Storage
+  readonly #formats: ValueFormats
   readonly #indexes: PartitionIndexes
   readonly #records: Records
   readonly #evictor: Evictor
@@ -39,6 +42,7 @@ export class Maintenance {
 
   constructor(deps: MaintenanceDeps) {
     this.#storage = deps.storage
+    this.#formats = deps.formats
     this.#indexes = deps.indexes
     this.#records = deps.records
     this.#evictor = deps.evictor
@@ -54,7 +58,7 @@ export class Maintenance {
     const isCache = this.#evictor.of(entry.bucket) !== undefined
     const pruned = isCache
       ? stripRecord(record, partitionClock, criteria)
-      : pruneRecord(record, partitionClock, criteria)
+      : pruneRecord(this.#formats, record, partitionClock, criteria)
     const { next } = pruned
     if (next === record) return pruned
     if (next && isOnlyStripped(record, next)) {

@@ -2,8 +2,8 @@
 // sender, whereas a process that exceeds its budget may be killed. So repair waits for free memory, and meanwhile
 // merges only changes that need none.
 
-import { isLockedVersion } from '../../core/atomic/register.ts'
 import type { KeyRecord, Merged } from '../../core/causality/record.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import { REMOVAL_BYTES_MAX, type StorageSpace } from '../storage/storage-space.ts'
 import { bringsValue, loggedBytesOf } from './write-limits.ts'
 
@@ -13,6 +13,7 @@ import { bringsValue, loggedBytesOf } from './write-limits.ts'
  */
 export function mergeFitsInMemory(
   space: StorageSpace,
+  formats: ValueFormats,
   before: KeyRecord | undefined,
   { record, stored }: Merged,
   isRemoval: boolean,
@@ -23,6 +24,6 @@ export function mergeFitsInMemory(
   const grownBytes = loggedBytesOf(record.versions) - loggedBytesOf(before?.versions)
   if (!isRemoval) return before !== undefined && grownBytes <= 0
   // The write of a committed transaction cannot be refused.
-  const releasesLock = before?.versions.some(isLockedVersion) === true
+  const releasesLock = before?.versions.some(formats.isLocked) === true
   return grownBytes < REMOVAL_BYTES_MAX || releasesLock || !bringsValue(record)
 }

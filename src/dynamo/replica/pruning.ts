@@ -2,7 +2,6 @@
 // strips causal metadata that all primary replicas have seen. The rules are in `core/causality`; this pure function
 // applies them and works out when the record needs another visit.
 
-import { isLockedVersion } from '../../core/atomic/register.ts'
 import { withoutDuplicateAttempts } from '../../core/causality/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { writtenExpiryOf } from '../../core/causality/expiry-marker.ts'
@@ -12,8 +11,8 @@ import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { KeyRecord, Merged } from '../../core/causality/record.ts'
 import { purge, strip } from '../../core/causality/record-pruning.ts'
 import type { Version } from '../../core/causality/version.ts'
-import { hasRemovals, MARKER_RETENTION_MS, removedAtMsOf } from '../../core/data-types/data-type.ts'
-import { expiredAmong, withExpiryMarkers } from '../../core/data-types/expiry.ts'
+import { expiredAmong, MARKER_RETENTION_MS, withExpiryMarkers } from '../../core/causality/expiry.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import { invariant } from '../../errors.ts'
 
 export interface PruneCriteria {
@@ -58,6 +57,7 @@ const HOLD_BACKOFF = 1 / 16
 
 /** Returns the pruned record as `next`, which is the same object if nothing changed, and null if nothing is left. */
 export function pruneRecord(
+  formats: ValueFormats,
   record: KeyRecord,
   clock: DotSet,
   given: PruneCriteria,
@@ -66,25 +66,30 @@ export function pruneRecord(
   // Fast path: most records hold one version without expiry, and only need their causal metadata stripped.
   const hasOnlyOneVersion = record.versions.length === 1 && record.tokenTombstones.length === 0
   if (hasOnlyOneVersion && neverExpires(record.versions[0] as Version)) return stripRecord(record, clock, criteria)
-  // A locked register only looks expired. It must survive even if this node has not learned its bucket's mode yet.
-  if (record.versions.some(isLockedVersion)) return { ...stripRecord(record, clock, criteria), againAtMs: 0 }
+  // A locked version only looks expired. It must survive even if this node has not learned its bucket's mode yet.
+  if (record.versions.some(formats.isLocked)) return { ...stripRecord(record, clock, criteria), againAtMs: 0 }
 
   const unrecorded = criteria.recordsExpiry ? expiredAmong(record.versions, criteria.purgeBeforeMs) : []
   const isRecorded = unrecorded.length === 0
-  const kept = purge(record, clock, criteria.stable, (version) => isRecorded && mayPurge(version, record, criteria))
+  const kept = purge(
+    record,
+    clock,
+    criteria.stable,
+    (version) => isRecorded && mayPurge(formats, version, record, criteria),
+  )
   if (kept !== record) assertProvedSafe(record, given)
   const next = kept && strip(kept, clock, criteria.stable, criteria.forgetTokensBeforeMs)
   const purged = record.versions.length - (next?.versions.length ?? 0)
   if (next === null) return { next, purged, isWaiting: false, againAtMs: Infinity }
 
   const { purgeBeforeMs, mode, mayMark } = criteria
-  const dueTimes = dueTimesOf(next, criteria)
+  const dueTimes = dueTimesOf(formats, next, criteria)
   const ahead = dueTimes.filter((timeMs) => timeMs >= purgeBeforeMs)
   const isOverdue = ahead.length < dueTimes.length
   const isStripped = next.span === null && next.past.isEmpty
   // Each version becomes a marker at its own expiry, which may be long before it is purged.
   const expiries = next.versions.map((v) => v.expiresAtMs ?? Infinity).filter((atMs) => atMs >= purgeBeforeMs)
-  const versions = withExpiryMarkers(next.versions, mode, purgeBeforeMs)
+  const versions = withExpiryMarkers(formats, next.versions, mode, purgeBeforeMs)
   const needsMarkers = versions !== next.versions
   return {
     next: needsMarkers && mayMark ? { ...next, versions } : next,
@@ -104,33 +109,45 @@ function assertProvedSafe({ versions }: KeyRecord, { stable, floor }: PruneCrite
 }
 
 /** Whether time permits the purge of one of the record's versions. `purge` also requires its context to be stable. */
-function mayPurge(version: Version, record: KeyRecord, criteria: PruneCriteria): boolean {
-  if (!isPastTimeLimits(version, criteria)) return false
+function mayPurge(formats: ValueFormats, version: Version, record: KeyRecord, criteria: PruneCriteria): boolean {
+  if (!isPastTimeLimits(formats, version, criteria)) return false
   // A version's removals apply to its siblings, so it must stay for as long as they do.
-  return !hasRemovals(version) || record.versions.every((sibling) => isPastTimeLimits(sibling, criteria))
+  return (
+    !formats.hasRemovals(version) || record.versions.every((sibling) => isPastTimeLimits(formats, sibling, criteria))
+  )
 }
 
 /** Whether both time limits of the criteria have passed for a version. */
-function isPastTimeLimits(version: Version, criteria: PruneCriteria): boolean {
-  const isDue = dueAtMsOf(version, criteria) < criteria.purgeBeforeMs
+function isPastTimeLimits(formats: ValueFormats, version: Version, criteria: PruneCriteria): boolean {
+  const isDue = dueAtMsOf(formats, version, criteria) < criteria.purgeBeforeMs
   if (!isDue) return false
   // Another replica may receive a sibling at any time during which removals are retained.
-  const endedAtMs = hasRemovals(version) ? purgeTimeMs(version) : (writtenExpiryOf(version) ?? -Infinity)
+  const endedAtMs = formats.hasRemovals(version)
+    ? purgeTimeMs(formats, version)
+    : (writtenExpiryOf(version) ?? -Infinity)
   return endedAtMs < criteria.expiredBeforeMs
 }
 
 /** A version's `purgeTimeMs`, or a later time at which to look again if a hint holds up its purge. */
-function dueAtMsOf(version: Version, { purgeBeforeMs, heldFromMs = Infinity }: PruneCriteria): number {
-  if (msFromHybrid(version.timestamp) < heldFromMs) return purgeTimeMs(version)
+function dueAtMsOf(
+  formats: ValueFormats,
+  version: Version,
+  { purgeBeforeMs, heldFromMs = Infinity }: PruneCriteria,
+): number {
+  if (msFromHybrid(version.timestamp) < heldFromMs) return purgeTimeMs(formats, version)
   const retryAtMs = purgeBeforeMs + Math.max(0, purgeBeforeMs - heldFromMs) * HOLD_BACKOFF
-  return Math.max(purgeTimeMs(version), retryAtMs)
+  return Math.max(purgeTimeMs(formats, version), retryAtMs)
 }
 
 /** When each write and token tombstone of the record may be purged, on the scale of `purgeBeforeMs`. */
-function dueTimesOf({ versions, tokenTombstones }: KeyRecord, criteria: PruneCriteria): number[] {
+function dueTimesOf(
+  formats: ValueFormats,
+  { versions, tokenTombstones }: KeyRecord,
+  criteria: PruneCriteria,
+): number[] {
   const { purgeBeforeMs, forgetTokensBeforeMs } = criteria
   return [
-    ...withoutDuplicateAttempts(versions).map((version) => dueAtMsOf(version, criteria)),
+    ...withoutDuplicateAttempts(versions).map((version) => dueAtMsOf(formats, version, criteria)),
     // A token tombstone may be purged at the end of its idempotency window.
     ...tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + purgeBeforeMs - forgetTokensBeforeMs),
   ]
@@ -184,8 +201,12 @@ export function neverExpires(version: Version): boolean {
  * timestamp: replicas purge at different moments, and a later write with a smaller timestamp would win on those that
  * have purged and lose on the others.
  */
-function purgeTimeMs(version: Version): number {
+function purgeTimeMs(formats: ValueFormats, version: Version): number {
   const writtenAtMs = msFromHybrid(version.timestamp)
   if (version.content === null) return writtenAtMs
-  return Math.max(writtenAtMs, writtenExpiryOf(version) ?? Infinity, removedAtMsOf(version) + MARKER_RETENTION_MS)
+  return Math.max(
+    writtenAtMs,
+    writtenExpiryOf(version) ?? Infinity,
+    formats.removedAtMsOf(version) + MARKER_RETENTION_MS,
+  )
 }

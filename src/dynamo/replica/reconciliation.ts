@@ -1,13 +1,13 @@
 // Tells a lost version from a purged one, when two complete replicas with equal clocks hold different records. A lost
 // version is restored from the peer; a purged one is dropped there too.
 
-import { isLockedVersion } from '../../core/atomic/register.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { type Conflict, holds, type KeyState } from '../../core/causality/key-state.ts'
 import { MERGE_POLICIES } from '../../core/causality/merge-policy.ts'
 import { contextOf, type KeyRecord } from '../../core/causality/record.ts'
 import { compareByTimestamp, isLive, type Version } from '../../core/causality/version.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 
 /** Whether some replica may have purged a version. */
 export type MayBePurged = (version: Version) => boolean
@@ -17,10 +17,10 @@ export type MayBePurged = (version: Version) => boolean
  * versions that expire by `expiredByMs`. So may a value with a TTL whose timestamp is after `writtenAfterMs`, a time in
  * the future: the clocks have stepped back since it was written, and it may have expired before that step.
  */
-export function mayBePurgedBy(expiredByMs: number, writtenAfterMs: number): MayBePurged {
+export function mayBePurgedBy(formats: ValueFormats, expiredByMs: number, writtenAfterMs: number): MayBePurged {
   return (version) => {
-    // A locked register only looks expired.
-    if (!isLive(version, expiredByMs)) return !isLockedVersion(version)
+    // A locked version only looks expired.
+    if (!isLive(version, expiredByMs)) return !formats.isLocked(version)
     const writtenAtMs = msFromHybrid(version.timestamp)
     // An expiry before the timestamp means that the write came after the step and inherited a future timestamp.
     const expiresAfterItsWrite = version.expiresAtMs !== null && version.expiresAtMs > writtenAtMs
@@ -56,8 +56,13 @@ export function isLostHere(
 }
 
 /** Whether a change adds or removes a version that no replica may have purged by `nowMs`. */
-export function changesLiveVersions(before: readonly Version[], after: readonly Version[], nowMs: number): boolean {
-  const mayBePurged = mayBePurgedBy(nowMs, Infinity)
+export function changesLiveVersions(
+  formats: ValueFormats,
+  before: readonly Version[],
+  after: readonly Version[],
+  nowMs: number,
+): boolean {
+  const mayBePurged = mayBePurgedBy(formats, nowMs, Infinity)
   return (
     after.some((version) => !holds(before, version.dot) && !mayBePurged(version)) ||
     before.some((version) => !holds(after, version.dot) && !mayBePurged(version))

@@ -9,10 +9,10 @@ import { NONE_RETIRED } from '../../core/causality/actor.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../../core/causality/key-state.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
-import { isForeign } from '../../core/data-types/data-type.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { type KeyName, type PartitionId, replicationOf } from '../../core/ring/partition.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import { QuorateError } from '../../errors.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import { PASSED, type TurnRequest } from '../../support/protocol/turn-messages.ts'
@@ -151,7 +151,8 @@ export class ReplicaService {
     const primaries = clusterView.ring.primaries(name.partition)
     if (!primaries.includes(clusterView.self)) return { type: 'refused', reason: 'not-home' }
     if (this.#storage.writeObstacle) return { type: 'refused', reason: 'not-serving' }
-    if (isOfOtherMode(settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
+    if (isOfOtherMode(this.#replica.formats, settings, keyState, intent))
+      return { type: 'refused', reason: 'stale-settings' }
     if (this.#isTooLate(name, keyState, intent, clusterView)) return { type: 'refused', reason: 'too-late' }
     const needsTurn = turn !== undefined && turn !== PASSED
     if (needsTurn && !this.turns.admits(name, requester, turn, keyState.versions)) return NO_TURN
@@ -220,7 +221,8 @@ export class ReplicaService {
     if (admitted.type === 'refused') return admitted
     if (!admitted.clusterView.ring.isPrimary(name.partition, target)) return { type: 'refused', reason: 'not-home' }
     if (this.#storage.writeObstacle) return { type: 'refused', reason: 'not-serving' }
-    if (isOfOtherMode(admitted.settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
+    if (isOfOtherMode(this.#replica.formats, admitted.settings, keyState, intent))
+      return { type: 'refused', reason: 'stale-settings' }
     // For repair writes, only the primary's clock can show whether the dots are new. It checks that when the hint is
     // delivered.
     if (intent === 'client' && this.#isTooLate(name, keyState, intent, admitted.clusterView))
@@ -405,8 +407,13 @@ export class ReplicaService {
 }
 
 /** Detects a plain PUT to a counter, set or map bucket, which was planned before the bucket was configured. */
-function isOfOtherMode(settings: BucketSettings, { versions }: KeyState, intent: WriteOptions['intent']): boolean {
-  return intent === 'client' && policyOf(settings).servedBy === 'data-types' && versions.some(isForeign)
+function isOfOtherMode(
+  formats: ValueFormats,
+  settings: BucketSettings,
+  { versions }: KeyState,
+  intent: WriteOptions['intent'],
+): boolean {
+  return intent === 'client' && policyOf(settings).servedBy === 'data-types' && versions.some(formats.isForeign)
 }
 
 function asResyncing(result: WriteResult): WriteResult {

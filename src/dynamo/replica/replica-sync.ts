@@ -10,6 +10,7 @@ import type { Conflict, KeyState } from '../../core/causality/key-state.ts'
 import { MERGE_POLICIES } from '../../core/causality/merge-policy.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
 import type { Shortage } from '../storage/storage-space.ts'
 import { mergeFitsOnDisk } from './disk-room.ts'
@@ -33,6 +34,7 @@ const NO_VERSIONS: readonly Version[] = []
 
 export interface ReplicaSyncDeps {
   readonly storage: Storage
+  readonly formats: ValueFormats
   readonly indexes: PartitionIndexes
   readonly records: Records
   readonly evictor: Evictor
@@ -45,6 +47,7 @@ export interface ReplicaSyncDeps {
 
 export class ReplicaSync {
   readonly #storage: Storage
+  readonly #formats: ValueFormats
   readonly #indexes: PartitionIndexes
   readonly #records: Records
   readonly #evictor: Evictor
@@ -57,6 +60,7 @@ export class ReplicaSync {
 
   constructor(deps: ReplicaSyncDeps) {
     this.#storage = deps.storage
+    this.#formats = deps.formats
     this.#indexes = deps.indexes
     this.#records = deps.records
     this.#evictor = deps.evictor
@@ -76,7 +80,9 @@ export class ReplicaSync {
   }
 
   #countIfRepair(before: KeyRecord | undefined, after: KeyRecord | null): void {
-    if (changesLiveVersions(before?.versions ?? NO_VERSIONS, after?.versions ?? NO_VERSIONS, this.#nowMs()))
+    if (
+      changesLiveVersions(this.#formats, before?.versions ?? NO_VERSIONS, after?.versions ?? NO_VERSIONS, this.#nowMs())
+    )
       this.#repaired++
   }
 
@@ -105,11 +111,12 @@ export class ReplicaSync {
     const partitionClock = this.#storage.clockOf(name.partition)
     const merged = this.#records.merge(name, before, partitionClock, keyState, conflict, cache, peerClock)
     const isFromFullSync = peerClock !== undefined
-    if (!mergeFitsOnDisk(space, before, merged, mayUseReserve, isFromFullSync)) return 'disk'
+    if (!mergeFitsOnDisk(space, this.#formats, before, merged, mayUseReserve, isFromFullSync)) return 'disk'
     // A peer may hold any number of tombstones, and those of keys that this replica lacks free nothing here.
     const isRemoval = before !== undefined && !bringsValue(keyState)
     // A cache has made room for the record by evicting others.
-    if (cache === undefined && !mergeFitsInMemory(space, before, merged, isRemoval, tombstoneBytes)) return 'memory'
+    if (cache === undefined && !mergeFitsInMemory(space, this.#formats, before, merged, isRemoval, tombstoneBytes))
+      return 'memory'
     if (!merged.changed) return merged
     this.#countIfRepair(before, merged.record)
     this.#records.commit(name, entry, before, merged, cache)
@@ -163,7 +170,7 @@ export class ReplicaSync {
     // If this node's wall clock is known to be wrong, it cannot tell which timestamps are in the future.
     const futureMs = isClockOff ? Infinity : this.#nowMs() + skewMs
     if (record && keyState.versions.length === 0) {
-      const mayAllBePurged = record.versions.every(mayBePurgedBy(nowMs, futureMs))
+      const mayAllBePurged = record.versions.every(mayBePurgedBy(this.#formats, nowMs, futureMs))
       // If a live version is held, omit the peer's clock, so that only what the peer's stub explicitly superseded is
       // dropped.
       if (!mayAllBePurged) return isChangedBy(this.merge(name, keyState, undefined, conflict))
@@ -173,7 +180,7 @@ export class ReplicaSync {
 
     const partitionClock = this.#storage.clockOf(name.partition)
     // This replica may have purged an expired version slightly before the peer, so allow for clock skew.
-    const mayBePurged = mayBePurgedBy(nowMs + skewMs, futureMs)
+    const mayBePurged = mayBePurgedBy(this.#formats, nowMs + skewMs, futureMs)
     const isPurgedThere =
       MERGE_POLICIES[conflict].ordersByTimestamp && isPurgedAtPeer(record, keyState, peerClock, mayBePurged)
     const isLost = keyState.versions.some((version) =>
@@ -190,8 +197,8 @@ export class ReplicaSync {
     // The clock covers the peer's versions, so the merge would refuse them as superseded if it saw the whole clock.
     const clockWithoutKey = partitionClock.subtract(keyState.seen)
     const merged = mergeIntoRecord(kept, clockWithoutKey, keyState, conflict)
-    if (!mergeFitsOnDisk(this.#storage.space, record, merged)) return 'disk'
-    if (!mergeFitsInMemory(this.#storage.space, record, merged, false)) return 'memory'
+    if (!mergeFitsOnDisk(this.#storage.space, this.#formats, record, merged)) return 'disk'
+    if (!mergeFitsInMemory(this.#storage.space, this.#formats, record, merged, false)) return 'memory'
     this.#countIfRepair(record, merged.record)
     this.#records.commit(name, entry, record, merged, undefined)
     return true

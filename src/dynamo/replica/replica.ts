@@ -3,7 +3,6 @@
 //
 // Invariant: nothing is acknowledged or returned before it is as durable as its bucket promises.
 
-import { isCopy } from '../../core/atomic/register.ts'
 import { TAIL_BYTES_MIN } from '../../core/bytes.ts'
 import type { Dot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -15,6 +14,7 @@ import { greatestTimestamp, isLive, type Version } from '../../core/causality/ve
 import { EMPTY_KEY_STATE, holds, type KeyState } from '../../core/causality/key-state.ts'
 import { keyStateDigest } from '../../core/causality/key-state-digest.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import { invariant, QuorateError } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
@@ -105,6 +105,7 @@ export interface LoadOptions {
 
 export interface ReplicaDeps {
   readonly storage: Storage
+  readonly formats: ValueFormats
   readonly indexes: PartitionIndexes
   readonly bootstrap: BootstrapState
   readonly hybrid: HybridClock
@@ -117,6 +118,7 @@ export interface ReplicaDeps {
 }
 
 export class Replica {
+  readonly formats: ValueFormats
   readonly checks: WriteChecks
   readonly sync: ReplicaSync
   readonly maintenance: Maintenance
@@ -135,7 +137,7 @@ export class Replica {
   #served = 0
 
   constructor(deps: ReplicaDeps) {
-    const { storage, indexes, bootstrap, hybrid, clock, limits, peakTimeMs = () => 0, isClockOff } = deps
+    const { storage, formats, indexes, bootstrap, hybrid, clock, limits, peakTimeMs = () => 0, isClockOff } = deps
     const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
     const onClientWrite = (loggedBytes: number): void => {
       this.#served += 1 + extraRequestsFor(loggedBytes)
@@ -143,8 +145,9 @@ export class Replica {
     const purgeHorizon = new PurgeHorizon(storage)
     const evictor = new Evictor({ ...deps, partitions: indexes.partitions, nowMs })
     const records = new Records({ storage, indexes, evictor, nowMs })
-    const stored = { storage, indexes, records, evictor, purgeHorizon }
-    this.checks = new WriteChecks({ storage, evictor, limits, clock, hybrid, isClockOff, onClientWrite })
+    const stored = { storage, formats, indexes, records, evictor, purgeHorizon }
+    this.formats = formats
+    this.checks = new WriteChecks({ storage, formats, evictor, limits, clock, hybrid, isClockOff, onClientWrite })
     this.sync = new ReplicaSync({ ...stored, limits, nowMs, peakTimeMs, isClockOff })
     this.maintenance = new Maintenance({ ...stored, bootstrap, clock })
     this.waits = new SyncWaits(storage, clock)
@@ -364,7 +367,7 @@ export class Replica {
     if (record === undefined) return this.#readOf(name, entry, record)
     const { versions, tokenTombstones } = record
     const isOnDisk = entry !== undefined && hasRefs(entry.bytes)
-    if (how.isPaxosRead && (isOnDisk || !isOwnVote(versions))) return 'needs-full-read'
+    if (how.isPaxosRead && (isOnDisk || !isOwnVote(this.formats, versions))) return 'needs-full-read'
 
     // 3. Confirm the coordinator's copy, or return this one.
     const hasOnlyOneVersion = versions.length === 1 && tokenTombstones.length === 0
@@ -407,16 +410,16 @@ export class Replica {
     this.#served += extraRequestsFor(loggedBytesOf(vote.versions))
     const merged = mergeIntoRecord(before, this.#storage.clockOf(name.partition), vote, 'lww')
     const { space } = this.#storage
-    if (!mergeFitsOnDisk(space, before, merged, isRemoval)) return null
-    if (!mergeFitsInMemory(space, before, merged, isRemoval)) return null
+    if (!mergeFitsOnDisk(space, this.formats, before, merged, isRemoval)) return null
+    if (!mergeFitsInMemory(space, this.formats, before, merged, isRemoval)) return null
     if (merged.changed) this.#records.commit(name, entry, before, merged, undefined)
     return merged
   }
 }
 
 /** Whether an atomic key has no version, or a single one that this acceptor voted for and did not merely copy. */
-function isOwnVote(versions: readonly Version[]): boolean {
-  return versions.length <= 1 && !versions.some(({ content }) => content && isCopy(content.bytes))
+function isOwnVote(formats: ValueFormats, versions: readonly Version[]): boolean {
+  return versions.length <= 1 && !versions.some(({ content }) => content && formats.isCopy(content.bytes))
 }
 
 /** Moving this many bytes of a value takes about as long as a small request. */

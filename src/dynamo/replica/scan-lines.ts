@@ -3,13 +3,13 @@
 // A line is only a shortcut: a key without one gets a quorum read. Large, damaged or unusual values therefore get no
 // line.
 
-import { isCopy } from '../../core/atomic/register.ts'
 import { MalformedBytes } from '../../core/bytes.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced, refOf, valueLengthOf, type ValueRef } from '../../core/causality/value-ref.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import { QuorateError } from '../../errors.ts'
 import { exportLineOf } from '../../support/export-record.ts'
 import { LINE_VALUE_BYTES_MAX, PAGE_LINE_CHARS, type ScanRequest } from '../../support/protocol/listing-messages.ts'
@@ -21,11 +21,7 @@ import { type ListedKeyDraft, listedKeyOf, listedKeyOfEntry } from './listed-key
 export interface ScanLinesDeps {
   readonly memtable: Memtable
   readonly load: Storage['loadTogether']
-  /**
-   * Returns the versions that a read would show if its replicas held `held`, which includes a live one. Returns null if
-   * that takes a quorum read to determine.
-   */
-  readonly shownOf: (mode: ConflictMode, held: readonly Version[], nowMs: number) => readonly Version[] | null
+  readonly formats: ValueFormats
 }
 
 interface KeyOnDisk {
@@ -67,9 +63,10 @@ export class ScanLines {
    * history.
    */
   list(partition: PartitionId, entry: MemtableEntry): ListedKeyDraft | null {
-    if (this.#mode !== 'atomic' && !this.#partitions.has(partition)) return listedKeyOfEntry(entry, this.#nowMs)
+    if (this.#mode !== 'atomic' && !this.#partitions.has(partition))
+      return listedKeyOfEntry(this.#deps.formats, entry, this.#nowMs)
     const record = decodeRecord(entry.bytes)
-    const listed = listedKeyOf(entry, record, this.#nowMs)
+    const listed = listedKeyOf(this.#deps.formats, entry, record, this.#nowMs)
     if (listed?.live === true) this.#addValues(partition, listed, record.versions)
     return listed
   }
@@ -79,7 +76,8 @@ export class ScanLines {
    * into the memtable.
    */
   #addValues(partition: PartitionId, listed: ListedKeyDraft, versions: readonly Version[]): void {
-    if (this.#mode === 'atomic' && !versions.every(isVote)) listed.needsRead = true
+    if (this.#mode === 'atomic' && !versions.every((version) => isVote(this.#deps.formats, version)))
+      listed.needsRead = true
     if (listed.needsRead === true || !this.#partitions.has(partition)) return
     const bytes = bytesOf(versions)
     if (bytes > LINE_VALUE_BYTES_MAX) return
@@ -118,14 +116,14 @@ export class ScanLines {
     const entry = this.#deps.memtable.get(partition, this.#bucket, listed.key)
     if (entry === undefined) return []
     const record = decodeRecord(entry.bytes)
-    const now = listedKeyOf(entry, record, this.#nowMs)
+    const now = listedKeyOf(this.#deps.formats, entry, record, this.#nowMs)
     return now?.digest === listed.digest && now.live === true ? record.versions : []
   }
 
   #addLine(listed: ListedKeyDraft, versions: readonly Version[]): void {
     if (this.#chars >= PAGE_LINE_CHARS) return
     try {
-      const shown = this.#deps.shownOf(this.#mode, versions, this.#nowMs)
+      const shown = this.#deps.formats.shownOf(this.#mode, versions, this.#nowMs)
       if (shown === null) return
       listed.line = exportLineOf(listed.key, shown)
       this.#chars += listed.line.text.length
@@ -139,8 +137,8 @@ export class ScanLines {
  * Whether the version is this acceptor's own Paxos vote. A register that anti-entropy has copied does not show that a
  * majority has accepted it.
  */
-function isVote(version: Version): boolean {
-  return version.content !== null && !isReferenced(version) && !isCopy(version.content.bytes)
+function isVote(formats: ValueFormats, version: Version): boolean {
+  return version.content !== null && !isReferenced(version) && !formats.isCopy(version.content.bytes)
 }
 
 /** The size of the values with their content types and metadata. */

@@ -6,6 +6,7 @@ import { EMPTY_RECORD, type KeyRecord, mergeIntoRecord } from '../../core/causal
 import type { Conflict, KeyState } from '../../core/causality/key-state.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
@@ -55,6 +56,7 @@ export interface Moment {
 
 export interface WriteChecksDeps {
   readonly storage: Storage
+  readonly formats: ValueFormats
   readonly evictor: Evictor
   readonly limits: ReplicaLimits
   readonly clock: Clock
@@ -66,6 +68,7 @@ export interface WriteChecksDeps {
 
 export class WriteChecks {
   readonly #storage: Storage
+  readonly #formats: ValueFormats
   readonly #evictor: Evictor
   readonly #limits: ReplicaLimits
   readonly #clock: Clock
@@ -75,6 +78,7 @@ export class WriteChecks {
 
   constructor(deps: WriteChecksDeps) {
     this.#storage = deps.storage
+    this.#formats = deps.formats
     this.#evictor = deps.evictor
     this.#limits = deps.limits
     this.#clock = deps.clock
@@ -104,13 +108,14 @@ export class WriteChecks {
     moment.diskRoomBytes -= loggedBytes
     const isShortOfRoom = moment.isFull || moment.diskRoomBytes < 0
     // Recognizing a removal may decode the value, so it is done only where the answer matters.
-    const isRemoval = isShortOfRoom && onlyRemoves(proposed, options.mode ?? options.conflict)
+    const isRemoval = isShortOfRoom && onlyRemoves(this.#formats, proposed, options.mode ?? options.conflict)
     const isRetry = options.intent === 'client' && !merged.stored
-    if (isShortOfRoom && !isRetry && !mergeFitsOnDisk(this.#storage.space, before, merged, isRemoval))
+    if (isShortOfRoom && !isRetry && !mergeFitsOnDisk(this.#storage.space, this.#formats, before, merged, isRemoval))
       return 'storage-full'
     const isOverQuota = moment.isFull && !isRemoval
     const needsMemory = isOverQuota && options.intent !== 'client' && cache === undefined
-    if (needsMemory && !mergeFitsInMemory(this.#storage.space, before, merged, isRemoval)) return 'storage-full'
+    if (needsMemory && !mergeFitsInMemory(this.#storage.space, this.#formats, before, merged, isRemoval))
+      return 'storage-full'
 
     switch (options.intent) {
       case 'client':
@@ -133,7 +138,7 @@ export class WriteChecks {
   #whyNotRepair(proposed: Proposed, { hasFeed }: CheckOptions): RefusalReason | null {
     // On a full disk, do not record a read's expiry: later reads of the key would wait for that change to be durable.
     // But in a bucket with a feed, nothing else frees the expired version.
-    return !hasFeed && recordsExpiry(proposed) && this.#isDiskFull() ? 'storage-full' : null
+    return !hasFeed && recordsExpiry(this.#formats, proposed) && this.#isDiskFull() ? 'storage-full' : null
   }
 
   #whyNotHandoff({ before, merged }: Proposed, options: CheckOptions, isOverQuota: boolean): RefusalReason | null {

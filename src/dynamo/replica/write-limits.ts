@@ -18,7 +18,8 @@ import { splitRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced, valueLengthOf } from '../../core/causality/value-ref.ts'
 import { compareOrigins, greatestTimestamp, isLive, type Version } from '../../core/causality/version.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
-import { hasRemovals, isMarker } from '../../core/data-types/data-type.ts'
+import { isMarker } from '../../core/causality/expiry.ts'
+import type { ValueFormats } from '../../core/value-formats.ts'
 import { GROWTH_MAX } from '../../support/protocol/bounds.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 
@@ -137,10 +138,12 @@ export function outgrowsFrames(
 }
 
 /** Whether a write adds the version that records the expiry of a stored version. */
-export function recordsExpiry({ before, merged, keyState }: Proposed): boolean {
+export function recordsExpiry(formats: ValueFormats, { before, merged, keyState }: Proposed): boolean {
   if (!merged.stored || !before?.versions.some(({ expiresAtMs }) => expiresAtMs !== null)) return false
   const timestamps = before.versions.map((v) => expiryTimestampOf(v.timestamp))
-  return keyState.versions.some((v) => (v.content === null || hasRemovals(v)) && timestamps.includes(v.timestamp))
+  return keyState.versions.some(
+    (v) => (v.content === null || formats.hasRemovals(v)) && timestamps.includes(v.timestamp),
+  )
 }
 
 /** The size of the values that are logged with these versions, which leaves out those in value files. */

@@ -1,7 +1,7 @@
 // Orders the requests of a full accept phase. It usually asks all acceptors at once, but in two cases some must wait
 // for another's vote. Each case wraps the function that asks one acceptor.
 
-import type { AcceptRequest } from '../../support/protocol/atomic-messages.ts'
+import type { AcceptRequest } from './model/messages.ts'
 import { type Answer, isGranted, NOT_ASKED } from './acceptor-answers.ts'
 
 export type Ask = (member: string, request: AcceptRequest, done: (answer: Answer) => void) => void

@@ -1,8 +1,8 @@
 // What a proposer concludes from an acceptor's answer in one phase of a round.
 
 import type { RequestFailure } from '../../dynamo/coordinator/replicas/replica-answers.ts'
-import type { Held } from '../../core/atomic/paxos.ts'
-import type { AcceptReply, PrepareReply } from '../../support/protocol/atomic-messages.ts'
+import type { Held } from './model/paxos.ts'
+import type { AcceptReply, PrepareReply } from './model/messages.ts'
 
 export type Answer = PrepareReply | AcceptReply | RequestFailure
 

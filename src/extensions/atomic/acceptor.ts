@@ -1,12 +1,12 @@
 // The acceptor of every atomic key for which this node is a primary replica. It applies the rules of
-// `core/atomic/paxos.ts` to the stored record and the promises, for local and remote proposers alike.
+// `atomic/model/paxos.ts` to the stored record and the promises, for local and remote proposers alike.
 //
 // Invariants: nothing is granted or reported before it is durable, or while a snapshot holds its bucket. A storage that
 // has lost its state grants and reports nothing until the partition is rebuilt.
 
-import { locksIn } from '../../core/atomic/lock.ts'
-import { type AcceptorState, type Ballot, type Held, mayPromise, mayVote, NO_BALLOT } from '../../core/atomic/paxos.ts'
-import { decodeRegister, isCopy, marked, type Register, storedExpiryOf } from '../../core/atomic/register.ts'
+import { locksIn } from './model/lock.ts'
+import { type AcceptorState, type Ballot, type Held, mayPromise, mayVote, NO_BALLOT } from './model/paxos.ts'
+import { decodeRegister, isCopy, marked, type Register, storedExpiryOf } from './model/register.ts'
 import { MalformedBytes } from '../../core/bytes.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { holds } from '../../core/causality/key-state.ts'
@@ -22,7 +22,7 @@ import {
   isReadOnlyPrepare,
   type PrepareReply,
   type PrepareRequest,
-} from '../../support/protocol/atomic-messages.ts'
+} from './model/messages.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { BootstrapState } from '../../dynamo/replica/bootstrap-state.ts'
 import type { Refused, Replica } from '../../dynamo/replica/replica.ts'

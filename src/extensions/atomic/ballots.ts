@@ -4,8 +4,8 @@
 //
 // Invariant: a ballot is used or granted only after `cover` has returned an LSN for it and that LSN is synced.
 
-import { type Ballot, BALLOT_MAX, ballotAfter, NO_BALLOT } from '../../core/atomic/paxos.ts'
-import { Promises } from '../../core/atomic/promises.ts'
+import { type Ballot, BALLOT_MAX, ballotAfter, NO_BALLOT } from './model/paxos.ts'
+import { Promises } from './model/promises.ts'
 import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
 import type { Lsn, Storage } from '../../dynamo/storage/storage.ts'
 

@@ -3,13 +3,8 @@
 // Invariant: a key whose result is null was left unchanged.
 
 import { MalformedBytes } from '../../core/bytes.ts'
-import { isReadOnlyPrepare } from '../../support/protocol/atomic-messages.ts'
-import {
-  type AtomicReply,
-  type AtomicRequest,
-  BATCH_KEYS_MAX,
-  BATCH_REPLY_BYTES_MAX,
-} from '../../support/protocol/batch-messages.ts'
+import { type AtomicReply, type AtomicRequest, isReadOnlyPrepare } from './model/messages.ts'
+import { BATCH_KEYS_MAX, BATCH_REPLY_BYTES_MAX } from '../../support/protocol/batch-messages.ts'
 import type { Reply, ReplyOf } from '../../support/protocol/messages.ts'
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import type { Acceptor } from './acceptor.ts'

@@ -5,8 +5,8 @@
 
 import { AdoptableRequests } from '../../dynamo/coordinator/read/adoptable-requests.ts'
 import type { Queued } from '../../dynamo/coordinator/replicas/single-requests.ts'
-import type { AtomicPayload } from '../../dynamo/coordinator/replicas/replicas.ts'
-import type { AcceptReply, AcceptRequest } from '../../support/protocol/atomic-messages.ts'
+import type { AtomicPayload } from './request-batches.ts'
+import type { AcceptReply, AcceptRequest } from './model/messages.ts'
 import { withoutBase } from './accept-order.ts'
 import { type Answer, isGranted } from './acceptor-answers.ts'
 

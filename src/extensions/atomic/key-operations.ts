@@ -2,26 +2,27 @@
 // `coordinator/operations.ts`. An operation means the same alone and in a transaction.
 
 import type {
-  Checked,
   Deleted,
   Failure,
   Found,
   Incremented,
-  KeyOperation,
   NotFound,
   Precondition,
   Stored,
   Touched,
 } from '../../dynamo/coordinator/operations.ts'
+import type { Checked, KeyOperation } from './model/operations.ts'
 import { defaultLifetimeMs } from '../../dynamo/coordinator/plan.ts'
-import { BALLOT_MAX } from '../../core/atomic/paxos.ts'
-import { GET, type Step, type StepResult, type Value } from '../../core/atomic/steps.ts'
+import { BALLOT_MAX } from './model/paxos.ts'
+import { GET, type Step, type StepResult, type Value } from '../key-commands/model/steps.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { type Dot, formatDot, parseDot } from '../../core/causality/dot.ts'
 import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
+import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/write/idempotency.ts'
 import type { Random } from '../../support/ports/random.ts'
+import type { CommandToken } from './model/result-window.ts'
 
 export type Diagnostics = Pick<Failure, 'receipt' | 'explain'>
 
@@ -140,4 +141,10 @@ function conditionOf(precondition: Precondition | undefined): Pick<Step, 'condit
     return dot?.actor === ACTOR && dot.counter <= BALLOT_MAX ? [dot.counter] : []
   })
   return { condition: 'version', versions }
+}
+
+/** The idempotency token of a write in an atomic bucket. */
+export function commandTokenOf(bucket: string, key: string, idempotencyKey: string, content: Content): CommandToken {
+  const { id, fingerprint } = idempotencyTokenOf(bucket, key, idempotencyKey, content)
+  return { id, fingerprint, write: writeNumberIn(idempotencyKey) }
 }

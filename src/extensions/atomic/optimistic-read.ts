@@ -11,9 +11,9 @@
 // missed the write, and answered before the sweep.
 
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
-import { hidesValue } from '../../core/atomic/lock.ts'
-import { isQuorum } from '../../core/atomic/paxos.ts'
-import { afterExpiry, type Cell, type Cells } from '../../core/atomic/steps.ts'
+import { hidesValue } from './model/lock.ts'
+import { isQuorum } from './model/paxos.ts'
+import { afterExpiry, type Cell, type Cells } from '../key-commands/model/steps.ts'
 import type { CommandTally } from '../key-commands/job.ts'
 import type { ProposalBatchDeps } from './proposal-batch.ts'
 import type { KeyGroups } from './key-groups.ts'

@@ -8,12 +8,12 @@
 // Invariant: one batch at a time runs for a key, and every command is answered by its deadline.
 
 import { FanOut, type Timed } from '../../dynamo/coordinator/replicas/fan-out.ts'
-import type { Lock } from '../../core/atomic/lock.ts'
-import type { Command } from '../../core/atomic/proposal.ts'
+import type { Lock } from './model/lock.ts'
+import type { Command } from './model/proposal.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
-import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import type { CommandReply } from './model/messages.ts'
 import { failureOf, type Job } from '../key-commands/job.ts'
 import { type CellStore, hasProgram, type Programs, SerialBatch } from '../key-commands/serial-batch.ts'
 import { type BatchKey, type OwnCopy, ProposalBatch, type ProposalBatchDeps } from './proposal-batch.ts'

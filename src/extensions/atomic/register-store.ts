@@ -1,8 +1,8 @@
 // How a `SerialBatch` reads and writes a key of an atomic bucket. The write is conditional, so it detects a change by
 // another proposer.
 
-import { type Cell, changedCell, GET, STAT, type Step, type StepResult } from '../../core/atomic/steps.ts'
-import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import { type Cell, changedCell, GET, STAT, type Step, type StepResult } from '../key-commands/model/steps.ts'
+import type { CommandReply } from './model/messages.ts'
 import type { CellStore } from '../key-commands/serial-batch.ts'
 
 /** `execute` runs one command. */

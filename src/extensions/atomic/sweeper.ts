@@ -14,11 +14,11 @@
 //
 // Tombstone GC also offers every locked key. The sweeper never removes one, but resolves a lock that is abandoned.
 
-import { type Lock, locksIn } from '../../core/atomic/lock.ts'
-import { newestOf } from '../../core/atomic/paxos.ts'
-import type { Command } from '../../core/atomic/proposal.ts'
-import { decodeRegister, isLocked } from '../../core/atomic/register.ts'
-import { OpenWindow } from '../../core/atomic/result-window.ts'
+import { type Lock, locksIn } from './model/lock.ts'
+import { newestOf } from './model/paxos.ts'
+import type { Command } from './model/proposal.ts'
+import { decodeRegister, isLocked } from './model/register.ts'
+import { OpenWindow } from './model/result-window.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import { SweepQueue, type SweepThrottle } from '../../dynamo/coordinator/sweep-queue.ts'
 import type { ProposalBatchDeps } from './proposal-batch.ts'

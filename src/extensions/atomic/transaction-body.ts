@@ -1,12 +1,8 @@
 // What a transaction computes once it has its keys: the client's operations, in order, or a front end's program.
 
-import { commandTokenOf, idempotencyTokenOf } from '../../dynamo/coordinator/write/idempotency.ts'
-import type {
-  KeyOperation,
-  OperationOutcome,
-  TransactOptions,
-  TransactOutcome,
-} from '../../dynamo/coordinator/operations.ts'
+import { idempotencyTokenOf } from '../../dynamo/coordinator/write/idempotency.ts'
+import { commandTokenOf, type Diagnostics, outcomeOf, stepOf } from './key-operations.ts'
+import type { KeyOperation, OperationOutcome, TransactOptions, TransactOutcome } from './model/operations.ts'
 import {
   applyStep,
   type Cell,
@@ -18,11 +14,10 @@ import {
   type Step,
   type StepResult,
   withTombstone,
-} from '../../core/atomic/steps.ts'
-import type { CommandToken } from '../../core/atomic/result-window.ts'
+} from '../key-commands/model/steps.ts'
+import type { CommandToken } from './model/result-window.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { Random } from '../../support/ports/random.ts'
-import { type Diagnostics, outcomeOf, stepOf } from './key-operations.ts'
 import { READ_BYTES_MAX, READS_TOO_LARGE, type TransactionBody } from './transaction.ts'
 
 export interface Body extends TransactionBody {

@@ -1,5 +1,5 @@
 // Runs one transaction on its coordinator: locks the anchor, locks the other keys, computes the writes, decides at the
-// anchor, and releases the keys in the background (`core/atomic/lock.ts`). It starts over, as a new attempt, whenever an
+// anchor, and releases the keys in the background (`atomic/model/lock.ts`). It starts over, as a new attempt, whenever an
 // attempt certainly did not commit. A transaction that changes nothing usually needs no locks (`optimistic-read.ts`).
 //
 // A key that lacks a quorum, is stuck behind a lock or has too long a queue must not make the transaction's other keys
@@ -8,11 +8,11 @@
 // Invariants: an attempt waits for a lock only while it holds nothing but smaller keys, so attempts cannot deadlock.
 // Nothing is released after a decision with an unknown outcome.
 
-import type { TransactionTooLarge } from '../../dynamo/coordinator/operations.ts'
+import type { TransactionTooLarge } from './model/operations.ts'
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
-import { isSmallerCollection } from '../../core/atomic/collections.ts'
-import { hasTagOf, type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from '../../core/atomic/lock.ts'
-import { aged, asRetry, type Command } from '../../core/atomic/proposal.ts'
+import { isSmallerCollection } from '../key-commands/model/collections.ts'
+import { hasTagOf, type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from './model/lock.ts'
+import { aged, asRetry, type Command } from './model/proposal.ts'
 import {
   afterExpiry,
   type Cell,
@@ -23,11 +23,11 @@ import {
   STAT,
   type Step,
   type StepResult,
-} from '../../core/atomic/steps.ts'
+} from '../key-commands/model/steps.ts'
 import type { Eventually } from '../../core/receiver.ts'
 import { invariant } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
-import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import type { CommandReply } from './model/messages.ts'
 import { NO_TALLY } from '../key-commands/job.ts'
 import type { ProposalBatchDeps } from './proposal-batch.ts'
 import { KeyGroups } from './key-groups.ts'

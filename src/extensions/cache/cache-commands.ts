@@ -5,13 +5,13 @@
 
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
 import type { DeleteOutcome, Found, GetOutcome, NotFound, PutOutcome } from '../../dynamo/coordinator/operations.ts'
-import type { Cell } from '../../core/atomic/steps.ts'
+import type { Cell } from '../key-commands/model/steps.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { hashOfFields } from '../../core/hash64.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
-import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import type { CommandReply } from '../atomic/model/messages.ts'
 import type { Job } from '../key-commands/job.ts'
 import { type CellStore, type Programs, SerialBatch, type SerialBatchDeps } from '../key-commands/serial-batch.ts'
 

@@ -5,7 +5,7 @@ import { Forwarder } from '../../dynamo/coordinator/replicas/forwarding.ts'
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import type { Peers } from '../../dynamo/link/peers.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { LeaseRequest } from '../../support/protocol/cache-messages.ts'
+import type { LeaseRequest } from './model/messages.ts'
 import type { LeaseTable } from './lease-table.ts'
 
 export type LeaseAction = Pick<LeaseRequest, 'action' | 'id' | 'leaseMs' | 'writeTimestamp'>

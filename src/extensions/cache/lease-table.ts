@@ -5,7 +5,7 @@ import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import { LEASE_MS_MAX } from '../../core/causality/lease-token.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
-import type { LeaseRequest } from '../../support/protocol/cache-messages.ts'
+import type { LeaseRequest } from './model/messages.ts'
 
 /** Beyond this many leases, the one that was granted or renewed longest ago is forgotten. */
 export const LEASES_MAX = 65_536

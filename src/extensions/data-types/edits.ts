@@ -3,7 +3,7 @@
 import type { Window } from '../../dynamo/coordinator/write/paused-writes.ts'
 import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/write/idempotency.ts'
 import type { DeleteOptions, IncrementOptions, UpdateOptions } from '../../dynamo/coordinator/operations.ts'
-import { isInt64 } from '../../core/atomic/steps.ts'
+import { isInt64 } from '../key-commands/model/steps.ts'
 import type { Actor } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
@@ -22,10 +22,10 @@ import {
   SET,
   sizeOf,
   UPDATES_REMEMBERED,
-} from '../../core/data-types/collection.ts'
-import { COUNTER, type Counter, valueOf, wasDeleted } from '../../core/data-types/counter.ts'
-import type { DataType } from '../../core/data-types/data-type.ts'
-import { floorsIn } from '../../core/data-types/floors.ts'
+} from './model/collection.ts'
+import { COUNTER, type Counter, valueOf, wasDeleted } from './model/counter.ts'
+import type { DataType } from './model/data-type.ts'
+import { floorsIn } from './model/floors.ts'
 import {
   add,
   attemptsWith,
@@ -34,7 +34,7 @@ import {
   mayHaveForgotten,
   settle,
   type Settlement,
-} from '../../core/data-types/tally.ts'
+} from './model/tally.ts'
 import { NONE_RETIRED } from '../../core/causality/actor.ts'
 import { GROWTH_MAX } from '../../support/protocol/bounds.ts'
 

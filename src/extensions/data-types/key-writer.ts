@@ -42,9 +42,10 @@ import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates, writeKeyState } from '../../core/causality/key-state.ts'
 import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { compareByTimestamp, isLive, type Version } from '../../core/causality/version.ts'
-import type { Carrier } from '../../core/data-types/collection.ts'
-import { contentOf, DELETED_AT_MS, removedAtMsOf } from '../../core/data-types/data-type.ts'
-import { sparingExpired } from '../../core/data-types/expiry.ts'
+import type { Carrier } from './model/collection.ts'
+import { contentOf, removedAtMsOf } from './model/data-type.ts'
+import { DELETED_AT_MS } from '../../core/causality/expiry.ts'
+import { sparingExpired } from './model/expiry.ts'
 import { idOf, type KeyName, type PartitionId } from '../../core/ring/partition.ts'
 import type { Replica } from '../../dynamo/replica/replica.ts'
 import type { Edit, Kind } from './edits.ts'
@@ -335,8 +336,12 @@ export class KeyWriter<State> {
       } else if (earlier === 'other') job.end({ type: 'idempotency-mismatch', ...diagnostics })
       else if (windowOf && mayRepeat(this.#deps, job.plan, job.options, fresh, () => windowOf(state)))
         job.end(heldUpRefusal(job.plan))
-      else if (preconditionFails(job.options.precondition, live, known.versions))
-        job.end({ type: 'precondition-failed', etag: existed ? shownTag(live, known.versions) : null, ...diagnostics })
+      else if (preconditionFails(this.#deps.formats, job.options.precondition, live, known.versions))
+        job.end({
+          type: 'precondition-failed',
+          etag: existed ? shownTag(this.#deps.formats, live, known.versions) : null,
+          ...diagnostics,
+        })
       else this.#apply(job, draft, carrier, diagnostics)
     }
     draft.state = this.recent.keep(keyId, draft.state)

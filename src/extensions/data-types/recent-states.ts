@@ -3,7 +3,7 @@
 // its bytes. So nothing has to invalidate a state, even if its write fails or its bucket is deleted.
 
 import type { Version } from '../../core/causality/version.ts'
-import { type DataType, type Packed, stateOf } from '../../core/data-types/data-type.ts'
+import { type DataType, type Packed, stateOf } from './model/data-type.ts'
 import { ownedText } from '../../owned.ts'
 
 /** The limit on the estimated memory of one data type's states. */

@@ -1,7 +1,7 @@
 // A command that waits in its key's queue, and the reply with which it fails.
 
-import type { Command } from '../../core/atomic/proposal.ts'
-import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import type { Command } from '../atomic/model/proposal.ts'
+import type { CommandReply } from '../atomic/model/messages.ts'
 
 /** A command that waits for its result. A command without steps just forces a write of the register. */
 export interface Job {

@@ -4,19 +4,11 @@
 // Invariants: the commands are applied again only after a definite conflict. A command that was answered as not applied is
 // never stored.
 
-import {
-  afterExpiry,
-  afterGuard,
-  applyStep,
-  type Cell,
-  GET,
-  type Step,
-  type StepResult,
-} from '../../core/atomic/steps.ts'
+import { afterExpiry, afterGuard, applyStep, type Cell, GET, type Step, type StepResult } from './model/steps.ts'
 import { NO_META } from '../../core/causality/version.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
-import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import type { CommandReply } from '../atomic/model/messages.ts'
 import { type CommandTally, failureOf, type Job, NO_TALLY } from './job.ts'
 
 export interface SerialBatchDeps {

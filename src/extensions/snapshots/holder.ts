@@ -13,13 +13,7 @@ import type { ReplyHolds } from '../../dynamo/replica/reply-holds.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
 import type { Clock, Timer } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
-import type {
-  EndCause,
-  HoldRefusal,
-  HoldReply,
-  HoldRequest,
-  ResumeRequest,
-} from '../../support/protocol/snapshot-messages.ts'
+import type { EndCause, HoldRefusal, HoldReply, HoldRequest, ResumeRequest } from './model/messages.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import { HoldAllowance } from './hold-allowance.ts'
 import { partsToEvictForSlot, partToEvictForMemory } from './snapshot-eviction.ts'

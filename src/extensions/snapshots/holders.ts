@@ -1,6 +1,6 @@
 // How a coordinator reaches the holders of a snapshot, itself included, and ends a snapshot there.
 
-import type { SnapshotId } from '../../core/atomic/snapshot.ts'
+import type { SnapshotId } from './model/snapshot.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { RequestFailure } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import type { ReplyOf, Request } from '../../support/protocol/messages.ts'

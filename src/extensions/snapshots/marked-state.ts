@@ -3,7 +3,7 @@
 //
 // Invariant: a key's state at the mark is its saved one if there is one, and otherwise its live record.
 
-import { type Held, NO_BALLOT } from '../../core/atomic/paxos.ts'
+import { type Held, NO_BALLOT } from '../atomic/model/paxos.ts'
 import { kept } from '../../core/bytes.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
@@ -16,7 +16,7 @@ import {
   type ScanPosition,
   SKIPPED_PER_YIELD,
 } from '../../dynamo/storage/memtable/memtable.ts'
-import type { MarkedRecord } from '../../support/protocol/snapshot-messages.ts'
+import type { MarkedRecord } from './model/messages.ts'
 import { heldIn } from '../atomic/acceptor.ts'
 
 /** A key's proposal at the mark. Its ballot is `NO_BALLOT` if the key had none. */

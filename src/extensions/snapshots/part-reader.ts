@@ -3,7 +3,7 @@
 // Invariant: a reply has records only if the part was still kept when the last of them was read. A part that has ended
 // saves nothing, so its live records may be newer than its mark.
 
-import { NO_BALLOT } from '../../core/atomic/paxos.ts'
+import { NO_BALLOT } from '../atomic/model/paxos.ts'
 import { hash64FromHex, hexOf } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { partitionId } from '../../core/ring/partition.ts'
@@ -12,12 +12,7 @@ import { RECORDS_PER_TURN } from '../../dynamo/replica/list.ts'
 import type { ScanPosition } from '../../dynamo/storage/memtable/memtable.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { ListPosition } from '../../support/protocol/listing-messages.ts'
-import type {
-  MarkedRecord,
-  MarkedRecords,
-  SnapshotGetRequest,
-  SnapshotScanRequest,
-} from '../../support/protocol/snapshot-messages.ts'
+import type { MarkedRecord, MarkedRecords, SnapshotGetRequest, SnapshotScanRequest } from './model/messages.ts'
 import type { Holder } from './holder.ts'
 import { PAGE_BYTES, RECORDS_MAX } from './limits.ts'
 import type { Marked, MarkedState } from './marked-state.ts'

@@ -2,7 +2,7 @@
 // within a cursor has nothing for that consumer, so a page need not ask it about that partition.
 //
 // Notifications could name the changed partitions, but then `more: false` would be wrong whenever one is late. Instead,
-// each page brings the copies up to date, and a member sends only the clocks that have changed (`replica/clock-reports.ts`).
+// each page brings the copies up to date, and a member sends only the clocks that have changed (`clock-reports.ts`).
 //
 // Invariant: these clocks are never merged into a cursor, so they need not be durable.
 
@@ -14,7 +14,7 @@ import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { RunPosition } from '../../support/protocol/history-messages.ts'
-import type { ClocksReply, ClocksRequest } from '../../support/protocol/watch-messages.ts'
+import type { ClocksReply, ClocksRequest } from './model/messages.ts'
 import { SharedCalls } from './shared-calls.ts'
 
 export interface ReplicaClocksDeps {

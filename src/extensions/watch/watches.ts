@@ -6,7 +6,7 @@
 import type { GetOptions, GetOutcome } from '../../dynamo/coordinator/operations.ts'
 import { idOf } from '../../core/ring/partition.ts'
 import type { Clock, Timer } from '../../support/ports/clock.ts'
-import type { Subject } from '../../support/protocol/watch-messages.ts'
+import type { Subject } from './model/messages.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
 export interface WatchesDeps {

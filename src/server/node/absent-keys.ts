@@ -10,17 +10,11 @@
 // counts as created only once it is configured while empty. These rules begin when the rebuild has found the loss.
 // Before that, reads lack a quorum, and a counter may still take increments.
 
-import { dependsOnValue, isReading } from '../../core/atomic/steps.ts'
-import { type Call, coordinatorOf, isWrite, type Method, type OutcomeOf } from '../../dynamo/coordinator/calls.ts'
-import type {
-  Committed,
-  Failure,
-  GetOptions,
-  KeyOperation,
-  KeyOptions,
-  NotFound,
-  TransactOptions,
-} from '../../dynamo/coordinator/operations.ts'
+import { dependsOnValue, isReading } from '../../extensions/key-commands/model/steps.ts'
+import { type Call, isWrite, type Method, type OutcomeOf } from '../../dynamo/coordinator/calls.ts'
+import { coordinatorOf } from './coordinator.ts'
+import type { Failure, GetOptions, KeyOptions, NotFound } from '../../dynamo/coordinator/operations.ts'
+import type { Committed, KeyOperation, TransactOptions } from '../../extensions/atomic/model/operations.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Dispatcher } from './dispatch.ts'
 

@@ -1,7 +1,8 @@
 // Wraps the coordinator and the handler of peer requests in spans. An operation's span is the parent of a span on each
 // replica that it asks over a link. Invariant: a span names the bucket, and never a key, value or context.
 
-import { type Call, type Coordinator, coordinatorOf, singlesOf } from '../../dynamo/coordinator/calls.ts'
+import { type Call, singlesOf } from '../../dynamo/coordinator/calls.ts'
+import { type Coordinator, coordinatorOf } from './coordinator.ts'
 import type { Receipt } from '../../dynamo/coordinator/operations.ts'
 import { QuorateError } from '../../errors.ts'
 import type { RequestHandler } from '../../dynamo/link/peers.ts'

@@ -17,6 +17,7 @@ import { COPIED_CATALOG_NAMES, decideOnDamage } from './damaged-start.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { rereadQuarantined } from './reread.ts'
+import { VALUE_FORMATS } from './value-formats.ts'
 
 export interface StorageLayer {
   readonly storage: Storage
@@ -78,6 +79,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
   })
   const replica = new Replica({
     storage,
+    formats: VALUE_FORMATS,
     indexes,
     bootstrap,
     hybrid: lifecycle.hybrid,

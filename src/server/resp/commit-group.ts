@@ -9,7 +9,7 @@
 // Invariants: a run in a group counts only if the group has committed with it. After an unknown outcome, no member
 // whose run may have committed runs again.
 
-import type { Cells } from '../../core/atomic/steps.ts'
+import type { Cells } from '../../extensions/key-commands/model/steps.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { TransactRequest } from '../service/requests.ts'
 import type { CellSource, Shared } from './commands/command.ts'

@@ -10,7 +10,7 @@ import {
   type Step,
   type StepResult,
   withTombstone,
-} from '../../core/atomic/steps.ts'
+} from '../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
 import { POSSIBLY_LOST } from './failures.ts'
 import { ValueTooLarge } from './reply.ts'

@@ -1,8 +1,8 @@
 // Runs the operations of a plan. Those of a command with few keys enter their queues at once, which orders them among
 // the connection's other commands. A command with more keys runs in groups, so it needs the connection to itself.
 
-import { collectionTypeNamedBy } from '../../core/atomic/collections.ts'
-import { EMPTY } from '../../core/atomic/steps.ts'
+import { collectionTypeNamedBy } from '../../extensions/key-commands/model/collections.ts'
+import { EMPTY } from '../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
 import { answer, type Receiver } from '../../core/receiver.ts'
 import type { Execution, CommandPlan, Shared } from './commands/command.ts'

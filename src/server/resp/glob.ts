@@ -5,7 +5,7 @@
 // still take the length of the part times that of the text, so its comparisons are counted and limited.
 
 import { isUtf8 } from 'node:buffer'
-import { isAscii } from '../../core/atomic/collections.ts'
+import { isAscii } from '../../extensions/key-commands/model/collections.ts'
 import { PATTERN_BYTES_MAX, PATTERN_STEPS_MAX } from './limits.ts'
 import { ReplyError } from './reply.ts'
 

@@ -9,7 +9,7 @@
 // afterwards. If it has read anything but the accepted state, for example the change of a run that was then rejected, it
 // is *stale* and must run again.
 
-import type { Cell, Cells } from '../../core/atomic/steps.ts'
+import type { Cell, Cells } from '../../extensions/key-commands/model/steps.ts'
 import type { CellSource } from './commands/command.ts'
 
 export interface GroupRun {

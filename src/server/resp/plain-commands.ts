@@ -4,7 +4,7 @@
 // Invariant: a plain command behaves exactly like its plan in `commands/strings.ts`, which handles every unusual case.
 
 import type { Item } from '../../core/receiver.ts'
-import { GET, type Step } from '../../core/atomic/steps.ts'
+import { GET, type Step } from '../../extensions/key-commands/model/steps.ts'
 import { type Content, NO_META } from '../../core/causality/version.ts'
 import { checkKey } from '../service/checks.ts'
 import { SMALL_VALUE_BYTES, TTL_SECONDS_MAX } from '../service/limits.ts'

@@ -6,9 +6,9 @@ import { LEASE_WRITE_META_NAME } from '../../core/causality/lease-write.ts'
 import { TOUCH_META_NAME } from '../../core/causality/touch.ts'
 import { CONTENT_ENCODING_NAME } from '../../core/causality/content-encoding.ts'
 import { bucketNameOf } from '../../core/bucket-generation.ts'
-import type { Step } from '../../core/atomic/steps.ts'
+import type { Step } from '../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
-import { ELEMENT_BYTES_MAX } from '../../core/data-types/collection.ts'
+import { ELEMENT_BYTES_MAX } from '../../extensions/data-types/model/collection.ts'
 import type { NodeApi } from '../node/api.ts'
 import {
   BUCKET_BYTES_MAX,

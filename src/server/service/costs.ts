@@ -5,7 +5,8 @@
 
 import type { Content } from '../../core/causality/version.ts'
 import type { Method, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
-import type { Checked, Page } from '../../dynamo/coordinator/operations.ts'
+import type { Page } from '../../dynamo/coordinator/operations.ts'
+import type { Checked } from '../../extensions/atomic/model/operations.ts'
 import type { CallerMeter, Load } from '../../support/telemetry/callers.ts'
 import type { BucketRequest } from './requests.ts'
 

@@ -6,8 +6,9 @@
 
 import type { Call, Method, OptionsOf, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
 import { type Receiver, receiverAt, withItem } from '../../core/receiver.ts'
-import type { KeyOperation, KeyOptions } from '../../dynamo/coordinator/operations.ts'
-import type { Step } from '../../core/atomic/steps.ts'
+import type { KeyOptions } from '../../dynamo/coordinator/operations.ts'
+import type { KeyOperation } from '../../extensions/atomic/model/operations.ts'
+import type { Step } from '../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
 import type { Load } from '../../support/telemetry/callers.ts'
 import type { NodeApi } from '../node/api.ts'

@@ -5,7 +5,7 @@
 // The lookup needs no operation of its own. It is sent as a retry that is older than the result window, which gets the
 // earlier result if the key still has it, and is never applied.
 
-import { RESULT_WINDOW_MS } from '../../core/atomic/result-window.ts'
+import { RESULT_WINDOW_MS } from '../../extensions/atomic/model/result-window.ts'
 import type { NodeApi } from '../node/api.ts'
 
 interface Write {

@@ -27,7 +27,7 @@ export { LEASE_MS_MAX } from '../../core/causality/lease-token.ts'
 
 export const IDEMPOTENCY_KEY_MAX = 64
 
-export { STEPS_MAX } from '../../core/atomic/proposal.ts'
+export { STEPS_MAX } from '../../extensions/atomic/model/proposal.ts'
 /** Limits the values in an atomic command's steps, and those in its results. Each side must fit into a frame. */
 export const STEP_BYTES_MAX: number = 16 * 1024 * 1024
 

@@ -6,7 +6,6 @@ import type { Method, OptionsOf, OutcomeOf } from '../../dynamo/coordinator/call
 import type { Item } from '../../core/receiver.ts'
 import type {
   DeleteOptions,
-  ExecuteOptions,
   GetOptions,
   GetOutcome,
   IncrementOptions,
@@ -19,8 +18,9 @@ import type {
   TouchOptions,
   UpdateOptions,
 } from '../../dynamo/coordinator/operations.ts'
-import { openSnapshotId } from '../../core/atomic/snapshot.ts'
-import { isInt64 } from '../../core/atomic/steps.ts'
+import type { ExecuteOptions } from '../../extensions/key-commands/model/operations.ts'
+import { openSnapshotId } from '../../extensions/snapshots/model/snapshot.ts'
+import { isInt64 } from '../../extensions/key-commands/model/steps.ts'
 import { withContentEncoding } from '../../core/causality/content-encoding.ts'
 import { type CausalContext, EMPTY_CONTEXT, openContext, sealContext } from '../../core/causality/context-token.ts'
 import { openLease, sealLease } from '../../core/causality/lease-token.ts'

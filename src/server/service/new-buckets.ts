@@ -4,8 +4,9 @@
 // Invariant: a write that the new mode would refuse creates nothing, so the application can still choose another mode.
 
 import type { Method } from '../../dynamo/coordinator/calls.ts'
-import type { DeleteOptions, TransactOptions, UpdateOptions } from '../../dynamo/coordinator/operations.ts'
-import { isReading } from '../../core/atomic/steps.ts'
+import type { DeleteOptions, UpdateOptions } from '../../dynamo/coordinator/operations.ts'
+import type { TransactOptions } from '../../extensions/atomic/model/operations.ts'
+import { isReading } from '../../extensions/key-commands/model/steps.ts'
 import type { NewBucketMode, NodeApi } from '../node/api.ts'
 import { type Rejected, rejected } from './requests.ts'
 

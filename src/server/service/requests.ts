@@ -4,11 +4,7 @@
 
 import type { Item } from '../../core/receiver.ts'
 import type {
-  Aborted,
-  Checked,
-  Committed,
   Deleted,
-  ExecuteOutcome,
   Failure,
   Found,
   IncrementOutcome,
@@ -21,13 +17,19 @@ import type {
   Updated,
   UpdateOptions,
   RenewOutcome,
-  SnapshotValue,
   Stored,
   Touched,
+} from '../../dynamo/coordinator/operations.ts'
+import type { SnapshotValue } from '../../extensions/snapshots/model/operations.ts'
+import type {
+  Aborted,
+  Checked,
+  Committed,
   TransactionProgram,
   TransactionTooLarge,
-} from '../../dynamo/coordinator/operations.ts'
-import type { Step } from '../../core/atomic/steps.ts'
+} from '../../extensions/atomic/model/operations.ts'
+import type { ExecuteOutcome } from '../../extensions/key-commands/model/operations.ts'
+import type { Step } from '../../extensions/key-commands/model/steps.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content } from '../../core/causality/version.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'

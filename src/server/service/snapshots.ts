@@ -1,7 +1,8 @@
 // Authorizes and validates the requests that take and end a snapshot, and seals its id. A snapshot is read with `list`.
 
-import { openSnapshotId, sealSnapshotId } from '../../core/atomic/snapshot.ts'
-import type { BadSnapshot, WrongBucketMode } from '../../dynamo/coordinator/operations.ts'
+import { openSnapshotId, sealSnapshotId } from '../../extensions/snapshots/model/snapshot.ts'
+import type { WrongBucketMode } from '../../dynamo/coordinator/operations.ts'
+import type { BadSnapshot } from '../../extensions/snapshots/model/operations.ts'
 import type { NodeApi, NoSnapshot } from '../node/api.ts'
 import { checkNames, checkRange, checkReady } from './checks.ts'
 import { OPERATION_TIMEOUT_MS, OPERATION_TIMEOUT_MS_MAX, SNAPSHOT_BUCKETS_MAX } from './limits.ts'

@@ -1,15 +1,15 @@
 // The rules of a transaction. Each of its operations passes the checks of the single request of the same name, and gets
 // that request's result.
 
+import type { KeyOptions } from '../../dynamo/coordinator/operations.ts'
 import type {
   KeyOperation,
-  KeyOptions,
   OperationOutcome,
   TransactionTooLarge,
   TransactOptions,
   TransactOutcome,
-} from '../../dynamo/coordinator/operations.ts'
-import { isReading } from '../../core/atomic/steps.ts'
+} from '../../extensions/atomic/model/operations.ts'
+import { isReading } from '../../extensions/key-commands/model/steps.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from './access-control.ts'
 import { checkKey, checkNames, checkReady } from './checks.ts'

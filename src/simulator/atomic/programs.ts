@@ -2,7 +2,7 @@
 // write that is deleted again. Each replies with its answer for the linearizability checker, as JSON.
 
 import type { Interpreter, Programs } from '../../extensions/key-commands/serial-batch.ts'
-import { applyStep, GET, type Step } from '../../core/atomic/steps.ts'
+import { applyStep, GET, type Step } from '../../extensions/key-commands/model/steps.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { SeededRandom } from '../machines/seeded-random.ts'
 import { answerOfStep, contentOf, valueOf } from './values.ts'

@@ -1,7 +1,7 @@
 // Converts between what nodes store and answer, and the numbers and answers of the linearizability checker.
 
-import { decodeCollection, encodeHash, HASH } from '../../core/atomic/collections.ts'
-import type { Step, StepResult } from '../../core/atomic/steps.ts'
+import { decodeCollection, encodeHash, HASH } from '../../extensions/key-commands/model/collections.ts'
+import type { Step, StepResult } from '../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
 
 export type Refusal = 'wrong-type' | 'not-an-integer' | 'overflow'

@@ -3,13 +3,8 @@
 // contexts and leases of requests and opens those of results, which gives a result the form of a coordinator's outcome.
 
 import { fenceText } from '../../clients/client/routing/fences.ts'
-import {
-  type Call,
-  type Coordinator,
-  coordinatorOf,
-  type Method,
-  type OutcomeOf,
-} from '../../dynamo/coordinator/calls.ts'
+import type { Call, Method, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
+import { type Coordinator, coordinatorOf } from '../../server/node/coordinator.ts'
 import type { Failure, GetOutcome, PutOptions } from '../../dynamo/coordinator/operations.ts'
 import { EMPTY_CONTEXT, openContext, sealContext } from '../../core/causality/context-token.ts'
 import type { Dot } from '../../core/causality/dot.ts'

@@ -1,13 +1,8 @@
 // Joins the GETs and PUTs that a client starts together, and that ignore contexts, into the items of one call, as the Redis
 // port does with a pipeline. Each request keeps its own outcome, so the checkers judge it like any other.
 
-import {
-  type Call,
-  type Coordinator,
-  coordinatorOf,
-  type Method,
-  type OutcomeOf,
-} from '../../dynamo/coordinator/calls.ts'
+import type { Call, Method, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
+import { type Coordinator, coordinatorOf } from '../../server/node/coordinator.ts'
 import type { PutOptions } from '../../dynamo/coordinator/operations.ts'
 import { tally, type World } from '../world.ts'
 

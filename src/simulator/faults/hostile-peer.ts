@@ -3,7 +3,7 @@
 // connection.
 
 import { crc32 } from 'node:zlib'
-import { encodeFrame } from '../../support/protocol/codec.ts'
+import { encodeFrame } from '../../server/node/peer-protocol.ts'
 import {
   CHECK_BYTES,
   type Frame,

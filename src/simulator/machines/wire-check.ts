@@ -4,7 +4,7 @@
 import { brokenInvariant, messageOf } from '../../errors.ts'
 import { FrameReader } from '../../dynamo/link/framing.ts'
 import type { Connection, Transport } from '../../support/ports/transport.ts'
-import { decodeFrame } from '../../support/protocol/codec.ts'
+import { decodeFrame } from '../../server/node/peer-protocol.ts'
 import { FRAME_BYTES_MAX } from './wire.ts'
 
 /** Decodes everything that is written to the transport's connections, before any fault can change it. */

@@ -1,17 +1,9 @@
-// The messages that carry many plain reads, client writes or atomic requests to a primary replica. Each list has one entry
+// The messages that carry many plain reads or client writes to a primary replica. Each list has one entry
 // per key, in the same order.
 //
 // A batch reply has no refusals. If the replica cannot answer a key as part of the batch, its entry is null: nothing was
 // done with that key, and the coordinator sends it again as a single request.
 
-import type {
-  AcceptReply,
-  AcceptRequest,
-  CommandReply,
-  CommandRequest,
-  PrepareReply,
-  PrepareRequest,
-} from './atomic-messages.ts'
 import { integer, TRACE_BYTES_MAX } from './fields.ts'
 import { CONFIG_VERSION, READ, WRITE } from './key-messages.ts'
 import {
@@ -124,9 +116,5 @@ export const WRITE_BATCH = {
 }
 export type WriteBatchRequest = Message<'write-batch', typeof WRITE_BATCH.request>
 export type WriteBatchReply = Message<'write-batch', typeof WRITE_BATCH.reply>
-
-/** What an `atomic-batch` carries. Its layout is in `message-table.ts`, because it needs their codes. */
-export type AtomicRequest = PrepareRequest | AcceptRequest | CommandRequest
-export type AtomicReply = PrepareReply | AcceptReply | CommandReply
 
 export type BatchType = 'read-batch' | 'write-batch' | 'atomic-batch'

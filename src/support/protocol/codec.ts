@@ -17,6 +17,8 @@ import {
   type HelloFrame,
   PROOF_FRAME,
   type ProofFrame,
+  type Reply,
+  type Request,
 } from './messages.ts'
 import { assertBounded, ELEMENTS_MAX } from './bounds.ts'
 import { formatOf } from './compile.ts'
@@ -34,7 +36,7 @@ import {
 } from './fields.ts'
 import type { Fields } from './fields.ts'
 import { ENDED_RUNS } from './history-messages.ts'
-import { REPLIES, REQUESTS } from './message-table.ts'
+import { type MessageCodec, messageCodecOf, type MessageTable } from './message-table.ts'
 
 const HELLO = 1
 const PROOF = 2
@@ -60,15 +62,45 @@ const GOODBYES = formatOf<GoodbyeFrame>(GOODBYE_FRAME, 'goodbye')
 const packr = new Packr({ useRecords: false })
 const unpackr = new Unpackr({ useRecords: false })
 
-/**
- * Returns the frame's body. A single buffer is valid only until msgpackr packs anything else, so copy it at once. A body
- * with a `Split` comes in pieces that stay valid and must not be changed, because they reference the large value.
- *
- * Throws `protocol` for a client's value that `decodeFrame` would reject, because the receiver would close the link and
- * fail all other requests on it.
- */
-export function packFrame(frame: Frame): Buffer | Uint8Array[] {
-  const fields = frameFields(frame)
+export interface FrameCodec extends MessageCodecs {
+  /**
+   * Returns the frame's body. A single buffer is valid only until msgpackr packs anything else, so copy it at once. A body
+   * with a `Split` comes in pieces that stay valid and must not be changed, because they reference the large value.
+   *
+   * Throws `protocol` for a client's value that `decodeFrame` would reject, because the receiver would close the link and
+   * fail all other requests on it.
+   */
+  readonly packFrame: (frame: Frame) => Buffer | Uint8Array[]
+  /** Like `packFrame`, in one buffer that stays valid. */
+  readonly encodeFrame: (frame: Frame) => Buffer
+  /** Binary fields of the result are views on `bytes`. Throws `protocol`, nothing else. */
+  readonly decodeFrame: (bytes: Uint8Array) => Frame
+}
+
+interface MessageCodecs {
+  readonly requests: MessageCodec<Request>
+  readonly replies: MessageCodec<Reply>
+}
+
+/** The codec of the frames that carry the messages of `table`. */
+export function frameCodecOf(table: MessageTable): FrameCodec {
+  const messages: MessageCodecs = {
+    requests: messageCodecOf(table, 'request'),
+    replies: messageCodecOf(table, 'reply'),
+  }
+  return {
+    ...messages,
+    packFrame: (frame) => packFields(frameFields(messages, frame)),
+    encodeFrame: (frame) => encodeFields(frameFields(messages, frame)),
+    decodeFrame: (bytes) => parseFrame(messages, unpackFields(bytes)),
+  }
+}
+
+export function encodeHello(hello: HelloFrame): Buffer {
+  return encodeFields(helloFields(hello))
+}
+
+function packFields(fields: Fields): Buffer | Uint8Array[] {
   if (hasSplit(fields)) return packAround(fields)
   const bytes = packr.pack(fields, RESET_BUFFER_MODE)
   // Each item takes at least a byte, so a smaller frame cannot have too many.
@@ -76,9 +108,8 @@ export function packFrame(frame: Frame): Buffer | Uint8Array[] {
   return bytes
 }
 
-/** Like `packFrame`, in one buffer that stays valid. */
-export function encodeFrame(frame: Frame): Buffer {
-  return Buffer.concat([packFrame(frame)].flat())
+function encodeFields(fields: Fields): Buffer {
+  return Buffer.concat([packFields(fields)].flat())
 }
 
 /** Whether there is a `Split` at any depth. */
@@ -126,8 +157,7 @@ function countElements(fields: Fields): number {
   return fields.reduce<number>((sum, field) => sum + 1 + (Array.isArray(field) ? countElements(field) : 0), 0)
 }
 
-/** Binary fields of the result are views on `bytes`. Throws `protocol`, nothing else. */
-export function decodeFrame(bytes: Uint8Array): Frame {
+function unpackFields(bytes: Uint8Array): Fields {
   assertBounded(bytes)
   let fields: unknown
   try {
@@ -136,7 +166,7 @@ export function decodeFrame(bytes: Uint8Array): Frame {
     throw new QuorateError('protocol', 'malformed frame: not MessagePack', { cause: error })
   }
   if (!Array.isArray(fields)) throw new QuorateError('protocol', 'malformed frame: not an array')
-  return parseFrame(fields)
+  return fields
 }
 
 /** The type of an encoded frame, judged by its first bytes alone; undefined if they match no frame type. */
@@ -148,42 +178,21 @@ export function frameTypeOf(bytes: Uint8Array): Frame['type'] | undefined {
   return undefined
 }
 
-function frameFields(frame: Frame): readonly unknown[] {
+function frameFields({ requests, replies }: MessageCodecs, frame: Frame): Fields {
   switch (frame.type) {
     case 'request': {
       const head = [REQUEST, frame.id, frame.budgetMs, frame.time, frame.trace]
       amount(head, 2)
       amount(head, 3)
       textOrNull(head, 4, TRACE_BYTES_MAX)
-      return REQUESTS.pack(head, frame.request)
+      return requests.pack(head, frame.request)
     }
     case 'reply':
-      return REPLIES.pack([REPLY, frame.id, frame.time], frame.reply)
+      return replies.pack([REPLY, frame.id, frame.time], frame.reply)
     case 'heartbeat':
       return HEARTBEATS.pack(frame, [HEARTBEAT])
-    case 'hello': {
-      const hello = [
-        HELLO,
-        frame.version,
-        frame.name,
-        frame.to,
-        frame.storage,
-        frame.peerAddress,
-        frame.clientAddress,
-        frame.clusterId,
-        frame.clusterName,
-        frame.nonce,
-        frame.table,
-        frame.software ?? null,
-        frame.recovered ?? null,
-        frame.featureLevel ?? 0,
-        (frame.encryptsLinks ? ENCRYPTS_LINKS : 0) | (frame.clientTls ? CLIENT_TLS : 0),
-        ...(frame.endedRuns ? [ENDED_RUNS.pack?.(frame.endedRuns)] : []),
-      ]
-      // Its names and addresses come from the operator.
-      parseHello(hello)
-      return hello
-    }
+    case 'hello':
+      return helloFields(frame)
     case 'proof':
       return PROOFS.pack(frame, [PROOF])
     case 'goodbye':
@@ -191,7 +200,7 @@ function frameFields(frame: Frame): readonly unknown[] {
   }
 }
 
-function parseFrame(fields: Fields): Frame {
+function parseFrame({ requests, replies }: MessageCodecs, fields: Fields): Frame {
   switch (integer(fields, 0)) {
     case REQUEST:
       return {
@@ -200,10 +209,10 @@ function parseFrame(fields: Fields): Frame {
         budgetMs: amount(fields, 2),
         time: amount(fields, 3),
         trace: textOrNull(fields, 4, TRACE_BYTES_MAX),
-        request: REQUESTS.parse(fields, 5),
+        request: requests.parse(fields, 5),
       }
     case REPLY:
-      return { type: 'reply', id: integer(fields, 1), time: amount(fields, 2), reply: REPLIES.parse(fields, 3) }
+      return { type: 'reply', id: integer(fields, 1), time: amount(fields, 2), reply: replies.parse(fields, 3) }
     case HEARTBEAT:
       return HEARTBEATS.parse(fields, 1)
     case HELLO:
@@ -220,6 +229,30 @@ function parseFrame(fields: Fields): Frame {
 /** The bits of a hello's flags. Unknown bits are ignored. */
 const ENCRYPTS_LINKS = 1
 const CLIENT_TLS = 2
+
+function helloFields(frame: HelloFrame): Fields {
+  const hello = [
+    HELLO,
+    frame.version,
+    frame.name,
+    frame.to,
+    frame.storage,
+    frame.peerAddress,
+    frame.clientAddress,
+    frame.clusterId,
+    frame.clusterName,
+    frame.nonce,
+    frame.table,
+    frame.software ?? null,
+    frame.recovered ?? null,
+    frame.featureLevel ?? 0,
+    (frame.encryptsLinks ? ENCRYPTS_LINKS : 0) | (frame.clientTls ? CLIENT_TLS : 0),
+    ...(frame.endedRuns ? [ENDED_RUNS.pack?.(frame.endedRuns)] : []),
+  ]
+  // Its names and addresses come from the operator.
+  parseHello(hello)
+  return hello
+}
 
 // A hello has no layout, because a later version may append to it, so that both sides can still agree on the lower
 // version.

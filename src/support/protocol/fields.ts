@@ -18,6 +18,8 @@ export const DETAIL_BYTES_MAX = 2048
 /** A `traceparent`, a space and a `tracestate`. */
 export const TRACE_BYTES_MAX: number = 55 + 1 + 512
 export const UINT32_MAX = 0xffffffff
+/** This leaves room to increment a number within the safe integers. */
+export const WHOLE_MAX: number = 2 ** 53 - 2 ** 40
 
 export function reject(at: number, expected: string): never {
   throw new QuorateError('protocol', `malformed frame: field ${at} is not ${expected}`)

@@ -20,6 +20,7 @@ import {
   STORED_NAME_BYTES_MAX,
   text,
   UINT32_MAX,
+  WHOLE_MAX,
 } from './fields.ts'
 
 export interface Field<T> extends SlotCodec<T> {
@@ -58,6 +59,8 @@ export type Message<Type, L> = Merged<{ readonly type: Type } & ObjectOf<L>>
 export const BOOLEAN: Field<boolean> = { shape: { kind: 'boolean' }, parse: boolean }
 export const INTEGER: Field<number> = integerUpTo(UINT32_MAX)
 export const SAFE_INTEGER: Field<number> = integerUpTo(Number.MAX_SAFE_INTEGER)
+/** A revision, a counter or a time. */
+export const WHOLE: Field<number> = integerUpTo(WHOLE_MAX)
 export const AMOUNT: Field<number> = { shape: { kind: 'amount' }, parse: amount }
 export const HASH: Field<string> = { shape: { kind: 'hex', bits: 64 }, parse: hash }
 export const BUCKET: Field<string> = interned(textOf(STORED_NAME_BYTES_MAX, 1))

@@ -3,7 +3,6 @@
 
 import { MalformedBytes } from '../../core/bytes.ts'
 import { invariant, QuorateError } from '../../errors.ts'
-import { REQUESTS } from './message-table.ts'
 import type { Refusal, RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
 
 /** The sender of a request, as proven by the handshake. */
@@ -60,8 +59,8 @@ export class PeerRequests {
     this.register(type, async (from, request, ...rest) => this.#guard(request) ?? handler(from, request, ...rest))
   }
 
-  assertComplete(): void {
-    for (const type of REQUESTS.types) invariant(this.#handlers.has(type), `${type} requests have a handler`)
+  assertComplete(types: readonly string[]): void {
+    for (const type of types) invariant(this.#handlers.has(type), `${type} requests have a handler`)
   }
 
   /** Rejects with `timeout` when the disk takes longer than the budget. */

@@ -1,6 +1,5 @@
 // The messages of anti-entropy and hinted handoff (repair/README.md).
 
-import { BALLOT } from './atomic-messages.ts'
 import {
   AMOUNT,
   BINARY,
@@ -15,6 +14,7 @@ import {
   optional,
   OPTIONAL_BINARY,
   tuple,
+  WHOLE,
 } from './layout.ts'
 
 /**
@@ -35,7 +35,7 @@ export const COMPARE = {
     /** When entries were sent: the partitions that differ, packed with the receiver's digests. */
     differing: nullable(BINARY),
     /** The highest ballot that the receiver knows, if any. A bootstrapping sender promises it. */
-    ballot: optional(BALLOT),
+    ballot: optional(WHOLE),
   },
 }
 export type CompareRequest = Message<'compare', typeof COMPARE.request>
@@ -119,3 +119,15 @@ export const HANDOFF = {
   request: { pendingBytes: AMOUNT },
   reply: { bytesGranted: AMOUNT },
 }
+
+/** Tells another primary replica how often keys of a bucket with eviction were read here (repair/use-sharing.ts). */
+export const USES = {
+  request: {
+    bucket: BUCKET,
+    /** Five bytes per key: the upper half of its hash, little-endian, and its count of uses. */
+    uses: BINARY,
+  },
+  reply: {},
+}
+export type UsesRequest = Message<'uses', typeof USES.request>
+export type UsesReply = Message<'uses', typeof USES.reply>

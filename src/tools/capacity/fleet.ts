@@ -6,7 +6,7 @@
 //   down           its share, plus markers of expired items    part of the failed nodes' requests too
 //   removed        part of the removed nodes' share too
 
-import { RESULT_WINDOW_MS } from '../../core/atomic/result-window.ts'
+import { RESULT_WINDOW_MS } from '../../extensions/atomic/model/result-window.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { fairShares } from '../../core/ring/shares.ts'
 import type { Demand } from './demand.ts'

@@ -4,8 +4,8 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { Operation } from '../../clients/client/operations.ts'
-import { isInt64 } from '../../core/atomic/steps.ts'
-import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../core/data-types/collection.ts'
+import { isInt64 } from '../../extensions/key-commands/model/steps.ts'
+import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../extensions/data-types/model/collection.ts'
 import { parseKeepingDigits } from '../../core/exact-json.ts'
 import { GROWTH_MAX } from '../../server/service/limits.ts'
 import type { Value } from '../../support/export-record.ts'

@@ -4,7 +4,7 @@
 import { expectJson } from '../command/answers.ts'
 import { like } from '../command/bodies.ts'
 import { CommandError } from '../command/exit-status.ts'
-import { CLOCK_BALLOT_MAX } from '../../core/atomic/paxos.ts'
+import { CLOCK_BALLOT_MAX } from '../../extensions/atomic/model/paxos.ts'
 import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
 import type { BackupHeader } from './backup-format.ts'
 import type { Connection } from './connection.ts'

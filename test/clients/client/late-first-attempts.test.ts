@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Client, connect } from '../../../src/clients/client/index.ts'
-import { RESULTS_MAX } from '../../../src/core/atomic/result-window.ts'
+import { RESULTS_MAX } from '../../../src/extensions/atomic/model/result-window.ts'
 import { SystemClock } from '../../../src/server/io/system-clock.ts'
 import { type RecordingProxy, recordingProxy } from '../../helpers/recording-proxy.ts'
 import { startNode, StoppedClock, type TestNode } from '../../server/http/in-memory-node.ts'

@@ -18,7 +18,7 @@ import {
   type Transaction,
 } from '../../../src/clients/client/index.ts'
 import { COMBINED_UPDATE_BYTES_MAX, COMBINED_WRITES_MAX } from '../../../src/core/combined-writes.ts'
-import { COLLECTION_BYTES_MAX } from '../../../src/core/data-types/collection.ts'
+import { COLLECTION_BYTES_MAX } from '../../../src/extensions/data-types/model/collection.ts'
 import { startNode, StoppedClock } from '../../server/http/in-memory-node.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import { type Delivery, refusal, repeatingProxy } from './repeating-proxy.ts'

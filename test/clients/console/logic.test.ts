@@ -10,7 +10,7 @@ import { type Facts, findingsAbout, findingsOf } from '../../../src/clients/cons
 import { asOf, extended, noneSeen, type Sample, watchedSpans } from '../../../src/clients/console/overview/rates.ts'
 import { EVENTS_MAX, merged } from '../../../src/clients/console/state/events.ts'
 import { forConsole, forPlayground, saidOnce } from '../../../src/clients/console/ui/advice.ts'
-import { COLLECTION_TYPES, collectionTypeOf } from '../../../src/core/atomic/collections.ts'
+import { COLLECTION_TYPES, collectionTypeOf } from '../../../src/extensions/key-commands/model/collections.ts'
 import { type Finding, finding } from '../../../src/core/findings.ts'
 import { WAYS_OUT_OF_SIBLINGS } from '../../../src/server/http/errors/wording.ts'
 import { Scopes } from '../../../src/server/service/scopes.ts'

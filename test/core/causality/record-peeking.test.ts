@@ -7,6 +7,7 @@ import { EMPTY_RECORD } from '../../../src/core/causality/record.ts'
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { peekDot, peekExpiry } from '../../../src/core/causality/record-peeking.ts'
 import { listedKeyOf, listedKeyOfEntry } from '../../../src/dynamo/replica/listed-key.ts'
+import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
 
 const TOKEN = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 5, replaces: false }
 const anyVersion = fc.record({
@@ -50,7 +51,7 @@ test('a record is listed alike whether it is decoded or not', () => {
       const record = { ...EMPTY_RECORD, versions: [only] }
       const entry = { bucket: 'b', key: 'k', hash: { hi: 1, lo: 2 }, lsn: 0, bytes: encodeRecord(record) }
       const nowMs = Math.max(0, (only.expiresAtMs ?? 0) + afterExpiryMs)
-      expect(listedKeyOfEntry(entry, nowMs)).toEqual(listedKeyOf(entry, record, nowMs))
+      expect(listedKeyOfEntry(VALUE_FORMATS, entry, nowMs)).toEqual(listedKeyOf(VALUE_FORMATS, entry, record, nowMs))
     }),
   )
 })

@@ -13,6 +13,7 @@ import { read } from '../../../src/dynamo/coordinator/read/quorum-read.ts'
 import type { ReadAnswer, WriteAnswer } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'
 import { invariant } from '../../../src/errors.ts'
+import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
 import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
@@ -29,6 +30,7 @@ async function stage() {
   invariant(!('badQuorum' in plan), 'the plan has a valid quorum')
   const deps = { clusterView: () => clusterView, clock, hybrid: new HybridClock(), random: new SeededRandom(1) }
   const how = {
+    formats: VALUE_FORMATS,
     hedgeMs: 100,
     fanOuts: new SharedFanOuts(clock, 100),
     readAllRate: 0,

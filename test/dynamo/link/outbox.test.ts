@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { FrameReader, HEAD_BYTES } from '../../../src/dynamo/link/framing.ts'
 import { Outbox } from '../../../src/dynamo/link/outbox.ts'
 import type { Connection } from '../../../src/support/ports/transport.ts'
-import { decodeFrame, encodeFrame } from '../../../src/support/protocol/codec.ts'
+import { decodeFrame, encodeFrame, packFrame } from '../../../src/server/node/peer-protocol.ts'
 import type { Frame } from '../../../src/support/protocol/messages.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { stored, write } from './two-nodes.ts'
@@ -77,7 +77,7 @@ test('delivers frames of all sizes and types while the connection fills and drai
       { type: 'reply', id, time: 1, reply: stored(id) },
       { type: 'heartbeat', sentAt: 1, echo: null, wall: 1, time: 1, membersDigest: '', settingsDigest: '', synced: 0 },
     ])
-    const length = outbox.send(frame, 1 << 20)
+    const length = outbox.send(packFrame(frame), 1 << 20)
     sent.push(frame)
     expect(length).toBe(encodeFrame(frame).length)
     if (random.chance(0.2)) {
@@ -107,11 +107,11 @@ test('a small frame overtakes a large one', () => {
   const connection = wire()
   const outbox = new Outbox(connection, () => {}, 10_000)
   connection.full = true
-  outbox.send(asked(1, 1 << 20), 2 << 20)
+  outbox.send(packFrame(asked(1, 1 << 20)), 2 << 20)
   outbox.flush()
   const begun = connection.writes.reduce((sum, { length }) => sum + length, 0)
   expect(begun).toBeLessThan(11_000)
-  outbox.send(asked(2, 100), 2 << 20)
+  outbox.send(packFrame(asked(2, 100)), 2 << 20)
   outbox.drained()
   outbox.drained()
   connection.full = false
@@ -130,12 +130,12 @@ function summary(frame: Frame): string {
 test('small frames cannot starve a large one', () => {
   const connection = wire()
   const outbox = new Outbox(connection, () => {}, 10_000)
-  outbox.send(asked(1, 100_000), 2 << 20)
+  outbox.send(packFrame(asked(1, 100_000)), 2 << 20)
   connection.full = true
   // Each drain brings new small frames, so the large one advances only through its guaranteed share.
   for (let drains = 0; outbox.unwrittenBytes > 0; drains++) {
     expect(drains).toBeLessThan(60)
-    for (let i = 0; i < 10; i++) outbox.send(asked(i + 2, 2000), 2 << 20)
+    for (let i = 0; i < 10; i++) outbox.send(packFrame(asked(i + 2, 2000)), 2 << 20)
     outbox.drained()
   }
   expect(framesIn(connection.writes).some((frame) => frame.type === 'request' && frame.id === 1)).toBe(true)
@@ -145,11 +145,11 @@ test('a frame queued after flushAll is sent last, even behind a large frame on a
   const connection = wire()
   connection.full = true
   const outbox = new Outbox(connection, () => {}, 10_000)
-  outbox.send(asked(1, 100_000), 2 << 20)
-  outbox.send(asked(2, 100), 2 << 20)
+  outbox.send(packFrame(asked(1, 100_000)), 2 << 20)
+  outbox.send(packFrame(asked(2, 100)), 2 << 20)
   outbox.flush()
   outbox.flushAll()
-  outbox.send({ type: 'goodbye', reason: 'closing', detail: '' }, 2 << 20)
+  outbox.send(packFrame({ type: 'goodbye', reason: 'closing', detail: '' }), 2 << 20)
   outbox.flushAll()
   expect(framesIn(connection.writes).map(({ type }) => type)).toEqual(['request', 'request', 'goodbye'])
   expect(outbox.unwrittenBytes).toBe(0)
@@ -159,9 +159,9 @@ test('a frame that is too large is not queued and leaves no trace', () => {
   const connection = wire()
   const outbox = new Outbox(connection, () => {})
   for (const key of ['key', 'ключ']) {
-    outbox.send(asked(1, 10, key), 1000)
+    outbox.send(packFrame(asked(1, 10, key)), 1000)
     const before = outbox.pendingBytes
-    expect(outbox.send(asked(2, 2000, key), 1000)).toBeGreaterThan(2000)
+    expect(outbox.send(packFrame(asked(2, 2000, key)), 1000)).toBeGreaterThan(2000)
     expect(outbox.pendingBytes).toBe(before)
   }
   outbox.flush()
@@ -172,9 +172,9 @@ test('while the connection is full nothing more is written, and all of it counts
   const connection = wire()
   const outbox = new Outbox(connection, () => {})
   connection.full = true
-  outbox.send(asked(1, 10), 1 << 20)
+  outbox.send(packFrame(asked(1, 10)), 1 << 20)
   outbox.flush()
-  const lengths = [2, 3, 4].map((id) => HEAD_BYTES + outbox.send(asked(id, 40_000), 1 << 20))
+  const lengths = [2, 3, 4].map((id) => HEAD_BYTES + outbox.send(packFrame(asked(id, 40_000)), 1 << 20))
   outbox.flush()
   expect(connection.writes.length).toBe(1)
   expect(outbox.pendingBytes).toBe(lengths.reduce((sum, length) => sum + length, 0))

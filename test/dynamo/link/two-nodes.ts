@@ -3,6 +3,7 @@
 import { PeerLinks } from '../../../src/dynamo/link/links.ts'
 import type { PeerAdmission, LinkSettings } from '../../../src/dynamo/link/settings.ts'
 import type { RequestHandler } from '../../../src/dynamo/link/peers.ts'
+import { FRAME_CODEC } from '../../../src/server/node/peer-protocol.ts'
 import type { WriteRequest } from '../../../src/support/protocol/key-messages.ts'
 import { type HelloFrame, PROTOCOL_VERSION, type Reply } from '../../../src/support/protocol/messages.ts'
 import { SimulatedNetwork } from '../../../src/simulator/machines/network.ts'
@@ -69,6 +70,7 @@ export class World {
       observed: [] as number[],
     }
     const links = new PeerLinks({
+      codec: FRAME_CODEC,
       clock: process.clock,
       transport: this.network.transport(name, process),
       // Each run of a process needs its own random stream, or a restarted node could get the same incarnation.

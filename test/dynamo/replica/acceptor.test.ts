@@ -3,7 +3,7 @@
 import { expect, test, vi } from 'vitest'
 import { Acceptor } from '../../../src/extensions/atomic/acceptor.ts'
 import { Ballots } from '../../../src/extensions/atomic/ballots.ts'
-import { Promises } from '../../../src/core/atomic/promises.ts'
+import { Promises } from '../../../src/extensions/atomic/model/promises.ts'
 import { A, memoryPrimaries } from './memory-primary.ts'
 
 test('a vote for a tombstone is granted although its own promise raises the floor above its ballot', async () => {

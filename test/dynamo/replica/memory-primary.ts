@@ -16,6 +16,7 @@ import { PartitionIndexes } from '../../../src/dynamo/replica/partition-index.ts
 import { Replica } from '../../../src/dynamo/replica/replica.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { Storage } from '../../../src/dynamo/storage/storage.ts'
+import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 
 export const PARTITIONS = 4
@@ -85,6 +86,7 @@ export async function memoryPrimaries(
     const limits = { siblingsMax: 100, siblingBytesMax: 1 << 20, clockBoundMs: 500 }
     const hybrid = new HybridClock()
     const replica = new Replica({
+      formats: VALUE_FORMATS,
       storage,
       indexes,
       bootstrap,

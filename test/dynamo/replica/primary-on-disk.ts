@@ -12,6 +12,7 @@ import { BootstrapState } from '../../../src/dynamo/replica/bootstrap-state.ts'
 import { PartitionIndexes } from '../../../src/dynamo/replica/partition-index.ts'
 import { Replica, type WriteOptions } from '../../../src/dynamo/replica/replica.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
+import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
 import { A, TURNING_CLOCK, version, write } from './memory-primary.ts'
 import type { CrashDisk, Image } from '../storage/crash-disk.ts'
 
@@ -20,6 +21,7 @@ export const REPAIR: WriteOptions = { intent: 'repair', conflict: 'siblings', du
 
 export function replicaOn(storage: Storage): Replica {
   return new Replica({
+    formats: VALUE_FORMATS,
     ...{ storage, clock: TURNING_CLOCK, hybrid: new HybridClock(), bootstrap: new BootstrapState(storage) },
     indexes: new PartitionIndexes(storage.memtable, () => 2),
     isClockOff: () => false,

@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest'
-import { NO_WRITES } from '../../../src/core/atomic/lock.ts'
-import { encodeRegister } from '../../../src/core/atomic/register.ts'
+import { NO_WRITES } from '../../../src/extensions/atomic/model/lock.ts'
+import { encodeRegister } from '../../../src/extensions/atomic/model/register.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { mergeIntoRecord } from '../../../src/core/causality/record.ts'
 import { pruneRecord } from '../../../src/dynamo/replica/pruning.ts'
+import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
 
 const dot = { actor: '0000000000000001', counter: 1 }
 const clock = DotSet.of(dot)
@@ -21,7 +22,7 @@ function pruned(lock: typeof LOCK | null, stable: DotSet) {
     'lww',
   )
   const criteria = { stable, purgeBeforeMs: 1e12, forgetTokensBeforeMs: 0, expiredBeforeMs: Infinity, mayMark: true }
-  const { next } = pruneRecord(record!, clock, { ...criteria, mode: 'siblings' })
+  const { next } = pruneRecord(VALUE_FORMATS, record!, clock, { ...criteria, mode: 'siblings' })
   return next?.versions[0]?.content?.bytes.length === bytes.length ? 'kept' : 'lost'
 }
 

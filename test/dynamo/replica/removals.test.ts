@@ -1,9 +1,10 @@
 // A full replica must judge a write without loading the value that it holds on disk.
 
 import { expect, test } from 'vitest'
-import { HASH, SET, SORTED_SET } from '../../../src/core/atomic/collections.ts'
+import { HASH, SET, SORTED_SET } from '../../../src/extensions/key-commands/model/collections.ts'
 import { withValue } from '../../../src/core/causality/value-ref.ts'
 import { onlyRemoves } from '../../../src/dynamo/replica/removals.ts'
+import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
 import { A, version, write } from './memory-primary.ts'
 
 test.each([
@@ -17,5 +18,5 @@ test.each([
   const content = { contentType, meta: [], bytes: Buffer.alloc(length) }
   const next = { ...version({ actor: A, counter: 2 }, ''), content, expiresAtMs: 1000 }
   const held = withValue({ ...next, expiresAtMs: null }, { file: 1, offset: 0, length: 10, checksum: 0 })
-  expect(onlyRemoves({ before: { versions: [held] }, keyState: write(next) }, 'lww')).toBe(expected)
+  expect(onlyRemoves(VALUE_FORMATS, { before: { versions: [held] }, keyState: write(next) }, 'lww')).toBe(expected)
 })

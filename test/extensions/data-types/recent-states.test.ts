@@ -1,8 +1,8 @@
 // The kept states stay within their memory limit, and never show in a result.
 
 import { expect, test } from 'vitest'
-import { change, type Collection, SET } from '../../../src/core/data-types/collection.ts'
-import { contentOf } from '../../../src/core/data-types/data-type.ts'
+import { change, type Collection, SET } from '../../../src/extensions/data-types/model/collection.ts'
+import { contentOf } from '../../../src/extensions/data-types/model/data-type.ts'
 import { RecentStates } from '../../../src/extensions/data-types/recent-states.ts'
 
 const carrier = { dot: { actor: '00001aaaaaaaaaaa', counter: 1 }, timestamp: 1 }

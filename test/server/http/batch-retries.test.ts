@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { ConflictMode } from '../../../src/core/causality/merge-policy.ts'
-import { UPDATES_REMEMBERED } from '../../../src/core/data-types/collection.ts'
+import { UPDATES_REMEMBERED } from '../../../src/extensions/data-types/model/collection.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { RECEIPT, startNode, StoppedClock } from './in-memory-node.ts'
 

@@ -10,6 +10,7 @@ import { OsRandom } from '../../../src/server/io/os-random.ts'
 import { endOfTurn, SystemClock } from '../../../src/server/io/system-clock.ts'
 import { SocketTransport } from '../../../src/server/io/socket-transport.ts'
 import { connectProblem, UNRESOLVED } from '../../../src/dynamo/link/join-problems.ts'
+import { FRAME_CODEC } from '../../../src/server/node/peer-protocol.ts'
 import { recordingLogger } from '../../helpers/recording-logger.ts'
 import { socketHooks } from './socket-hooks.ts'
 
@@ -39,6 +40,7 @@ test('a lookup that outlasts the dial is not blamed on the network', async () =>
 test('a node whose only seed is its own address recognizes itself, so that it can admit the other founders', async () => {
   const address = `127.0.0.1:${await freeBasePort(1)}`
   const links = new PeerLinks({
+    codec: FRAME_CODEC,
     clock: new SystemClock(),
     random: new OsRandom(),
     transport: new SocketTransport(),

@@ -11,6 +11,7 @@ import { SystemClock } from '../../../src/server/io/system-clock.ts'
 import { PeerLinks } from '../../../src/dynamo/link/links.ts'
 import type { LinkSettings } from '../../../src/dynamo/link/settings.ts'
 import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
+import { FRAME_CODEC } from '../../../src/server/node/peer-protocol.ts'
 import { stored, write } from '../../dynamo/link/two-nodes.ts'
 import { recordingLogger } from '../../helpers/recording-logger.ts'
 import { recordingProxy } from '../../helpers/recording-proxy.ts'
@@ -35,6 +36,7 @@ async function pair(dialing: Side, accepting: Side, alter?: (text: string) => st
     })
     const timeouts = { connectTimeoutMs: WITHIN_MS, greetingTimeoutMs: WITHIN_MS, failureTimeoutMs: WITHIN_MS }
     const links = new PeerLinks({
+      codec: FRAME_CODEC,
       clock: new SystemClock(),
       random: new OsRandom(),
       transport,

@@ -6,6 +6,7 @@ import { SocketTransport } from '../../../src/server/io/socket-transport.ts'
 import { endOfTurn, SystemClock } from '../../../src/server/io/system-clock.ts'
 import { OsRandom } from '../../../src/server/io/os-random.ts'
 import { PeerLinks } from '../../../src/dynamo/link/links.ts'
+import { FRAME_CODEC } from '../../../src/server/node/peer-protocol.ts'
 import type { Connection, Listener } from '../../../src/support/ports/transport.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { IPV6_LOOPBACK } from './ipv6.ts'
@@ -129,6 +130,7 @@ describe('links over sockets', () => {
     const start = async (name: string): Promise<PeerLinks> => {
       const clock = new SystemClock()
       const links: PeerLinks = new PeerLinks({
+        codec: FRAME_CODEC,
         clock,
         transport: new SocketTransport(),
         random: new OsRandom(),

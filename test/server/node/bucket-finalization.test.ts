@@ -3,7 +3,8 @@
 import { expect, test } from 'vitest'
 import type { Failure } from '../../../src/dynamo/coordinator/operations.ts'
 import { type FinalizingDeps, GenerationBinder } from '../../../src/server/node/bucket-finalization.ts'
-import { coordinatorOf, type Run } from '../../../src/dynamo/coordinator/calls.ts'
+import type { Run } from '../../../src/dynamo/coordinator/calls.ts'
+import { coordinatorOf } from '../../../src/server/node/coordinator.ts'
 import type { Clock } from '../../../src/support/ports/clock.ts'
 
 function bound(deps: FinalizingDeps, next: Run): Run {

@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { encodeSet } from '../../../src/core/atomic/collections.ts'
-import type { Cell } from '../../../src/core/atomic/steps.ts'
+import { encodeSet } from '../../../src/extensions/key-commands/model/collections.ts'
+import type { Cell } from '../../../src/extensions/key-commands/model/steps.ts'
 import type { KeyCommand } from '../../../src/server/resp/commands/command.ts'
 import { Editor } from '../../../src/server/resp/commands/collections.ts'
 import { formatNumber } from '../../../src/server/resp/commands/floats.ts'

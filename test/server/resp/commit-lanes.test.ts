@@ -1,7 +1,7 @@
 // Transactions that commit together, with a service and timers that the test controls.
 
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { applyStep, type Cell, type Cells, EMPTY, GET } from '../../../src/core/atomic/steps.ts'
+import { applyStep, type Cell, type Cells, EMPTY, GET } from '../../../src/extensions/key-commands/model/steps.ts'
 import { QuorateError } from '../../../src/errors.ts'
 import type { CellSource } from '../../../src/server/resp/commands/command.ts'
 import type { Commit, CommitDeps } from '../../../src/server/resp/commit-group.ts'

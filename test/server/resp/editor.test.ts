@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { SORTED_SET } from '../../../src/core/atomic/collections.ts'
-import type { Cell } from '../../../src/core/atomic/steps.ts'
+import { SORTED_SET } from '../../../src/extensions/key-commands/model/collections.ts'
+import type { Cell } from '../../../src/extensions/key-commands/model/steps.ts'
 import type { KeyCommand } from '../../../src/server/resp/commands/command.ts'
 import { COMMANDS } from '../../../src/server/resp/commands/table.ts'
 import { Draft } from '../../../src/server/resp/draft.ts'

@@ -1,7 +1,7 @@
 // How often a repeated `SET NX` is tried, against a key that becomes free after some attempts.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { GET } from '../../../src/core/atomic/steps.ts'
+import { GET } from '../../../src/extensions/key-commands/model/steps.ts'
 import type { Receiver } from '../../../src/core/receiver.ts'
 import { LOCK_WAIT_MS } from '../../../src/server/resp/limits.ts'
 import { LockWaits } from '../../../src/server/resp/lock-waits.ts'

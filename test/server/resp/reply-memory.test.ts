@@ -1,8 +1,8 @@
 // The limits on the memory that the unfinished replies of all connections take together.
 
 import { expect, it, vi } from 'vitest'
-import { SET } from '../../../src/core/atomic/collections.ts'
-import { GET } from '../../../src/core/atomic/steps.ts'
+import { SET } from '../../../src/extensions/key-commands/model/collections.ts'
+import { GET } from '../../../src/extensions/key-commands/model/steps.ts'
 import type { Execution, Shared } from '../../../src/server/resp/commands/command.ts'
 import { jobOf } from '../../../src/server/resp/execution.ts'
 import { DONE } from '../../../src/server/resp/key-operation.ts'

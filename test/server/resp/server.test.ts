@@ -1,7 +1,7 @@
 // The limits of the Redis port as a whole, and outcomes that a real cluster rarely has.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { encodeHash } from '../../../src/core/atomic/collections.ts'
+import { encodeHash } from '../../../src/extensions/key-commands/model/collections.ts'
 import { QuorateError } from '../../../src/errors.ts'
 import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
 import type { LocalCommand } from '../../../src/server/resp/commands/command.ts'

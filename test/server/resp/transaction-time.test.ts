@@ -1,7 +1,7 @@
 // How a transaction on several keys spends its time, with a service and a clock that the test controls.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { Collection } from '../../../src/core/atomic/decoded-collection.ts'
+import { Collection } from '../../../src/extensions/key-commands/model/decoded-collection.ts'
 import type { Execution, Run } from '../../../src/server/resp/commands/command.ts'
 import type { Words } from '../../../src/server/resp/parser.ts'
 import { RedisPrograms } from '../../../src/server/resp/programs.ts'

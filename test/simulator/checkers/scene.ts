@@ -29,6 +29,7 @@ import { type Violation, Violations } from '../../../src/simulator/reports/viola
 import type { World } from '../../../src/simulator/world.ts'
 import { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
 import { Storage } from '../../../src/dynamo/storage/storage.ts'
+import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 
 export const ACTOR = 'aaaaaaaaaaaaaaaa'
@@ -234,6 +235,7 @@ async function equip(host: Host, cluster: SimulatedCluster, ring: Ring, disks: b
   const bootstrap = new BootstrapState(storage)
   const limits = { siblingsMax: 100, siblingBytesMax: 1 << 20, clockBoundMs: 1e15 }
   const replica = new Replica({
+    formats: VALUE_FORMATS,
     storage,
     indexes,
     bootstrap,

@@ -3,10 +3,10 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { GET } from '../../../src/core/atomic/steps.ts'
+import { GET } from '../../../src/extensions/key-commands/model/steps.ts'
 import { Split, whole } from '../../../src/core/bytes.ts'
 import { QuorateError } from '../../../src/errors.ts'
-import { decodeFrame, encodeFrame, packFrame } from '../../../src/support/protocol/codec.ts'
+import { decodeFrame, encodeFrame, packFrame } from '../../../src/server/node/peer-protocol.ts'
 import type { ScanRequest } from '../../../src/support/protocol/listing-messages.ts'
 import type { Frame } from '../../../src/support/protocol/messages.ts'
 import { frame, FREQUENT } from '../../../scripts/fuzz/arbitrary-frames.ts'

@@ -1,15 +1,16 @@
 // The messages of atomic buckets refer to a large value in place, however deep in the frame it lies.
 
 import { expect, test } from 'vitest'
-import { GET, type Step } from '../../../src/core/atomic/steps.ts'
+import { GET, type Step } from '../../../src/extensions/key-commands/model/steps.ts'
 import type {
   AcceptRequest,
   CommandReply,
   CommandRequest,
   PrepareReply,
-} from '../../../src/support/protocol/atomic-messages.ts'
+} from '../../../src/extensions/atomic/model/messages.ts'
 import { ELEMENTS_MAX } from '../../../src/support/protocol/bounds.ts'
-import { decodeFrame, encodeFrame, frameTypeOf, packFrame } from '../../../src/support/protocol/codec.ts'
+import { frameTypeOf } from '../../../src/support/protocol/codec.ts'
+import { decodeFrame, encodeFrame, packFrame } from '../../../src/server/node/peer-protocol.ts'
 import type { Frame, Reply, Request } from '../../../src/support/protocol/messages.ts'
 import { seededBytes } from '../../helpers/seeded-bytes.ts'
 

@@ -3,7 +3,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { arbitraryOf, FRAME_SHAPES } from '../../../scripts/fuzz/arbitrary-frames.ts'
-import { decodeFrame, encodeFrame } from '../../../src/support/protocol/codec.ts'
+import { decodeFrame, encodeFrame, MESSAGES } from '../../../src/server/node/peer-protocol.ts'
+import { frameCodecOf } from '../../../src/support/protocol/codec.ts'
 import { formatOf } from '../../../src/support/protocol/compile.ts'
 import {
   INTEGER,
@@ -12,7 +13,6 @@ import {
   type Shape,
   TRAILING_FLAG,
 } from '../../../src/support/protocol/layout.ts'
-import { MESSAGES } from '../../../src/support/protocol/message-table.ts'
 import type { Frame } from '../../../src/support/protocol/messages.ts'
 
 /** The paths of all fields that a shape declares, at any depth. */
@@ -66,4 +66,9 @@ test.each([
 
 test.each([[[]], [[1, null]], [[1, null, false, 0, 0]]])('the slots %j do not fit the layout', (slots) => {
   expect(() => formatOf(TRAILING).parse(slots, 0)).toThrow('malformed frame')
+})
+
+test('two messages cannot have the same code', () => {
+  const table = { ...MESSAGES, added: { code: 72, request: {}, reply: {} } }
+  expect(() => frameCodecOf(table)).toThrow('the code of added belongs to no other message')
 })

@@ -11,7 +11,7 @@ import { recordedFacts } from '../../../scripts/release/surface/recorded.ts'
 import { isAbout, removedNames } from '../../../scripts/release/surface/removals.ts'
 import { observeCluster } from '../../../scripts/release/surface/running.ts'
 import { MAIN } from '../../../scripts/harness/node-process.ts'
-import { MESSAGES } from '../../../src/support/protocol/message-table.ts'
+import { MESSAGES } from '../../../src/server/node/peer-protocol.ts'
 
 /** The metrics client reads these from /proc. */
 const LINUX_ONLY = /^process_(open_fds|max_fds|virtual_memory_bytes|heap_bytes) /

@@ -199,6 +199,14 @@ describe('the import check', () => {
     expect(upward).toEqual([])
   })
 
+  test.each(['src/dynamo/replica/x.ts', 'src/support/protocol/x.ts', 'src/core/ring/x.ts'])(
+    '%s may not import even a type from the formats of an extension',
+    (path) => {
+      const source = parseSource(path, "import type { Step } from '../../extensions/key-commands/model/steps.ts'")
+      expect(report(importViolations([source]))).toContain('must not import models')
+    },
+  )
+
   test('the report shows the place and the offending line', () => {
     const source = parseSource('src/core/x.ts', "\n  import { a } from '../server/io/a.ts'\n")
     const text = report(importViolations([source]))

@@ -1,4 +1,4 @@
-// A Redis hash, set or sorted set as a table. It is stored as a JSON array, which `core/atomic/collections.ts` describes.
+// A Redis hash, set or sorted set as a table. It is stored as a JSON array, which `key-commands/model/collections.ts` describes.
 
 import { useMemo, useState } from 'preact/hooks'
 import { counted, formatCount } from '../ui/format.ts'

@@ -20,7 +20,7 @@ interface RedisType {
   readonly memberOf: (element: unknown) => string | null
 }
 
-/** By content type. These are the rules of `core/atomic/collections.ts`. */
+/** By content type. These are the rules of `key-commands/model/collections.ts`. */
 const REDIS_TYPES = new Map<string, RedisType>(
   Object.entries({
     'application/vnd.quorate.hash+json': {

@@ -10,8 +10,8 @@ import { isLive, type Version } from '../../../core/causality/version.ts'
 import { type Finding, finding, type MayName } from '../../../core/findings.ts'
 import type { BucketEntry, BucketTable } from '../../../core/membership/bucket-entries.ts'
 import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
-import { fitsMode } from '../../../core/mode-check.ts'
 import { replicationOf } from '../../../core/ring/partition.ts'
+import type { ValueFormats } from '../../../core/value-formats.ts'
 import type { Memtable } from '../../storage/memtable/memtable.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { StorageState } from '../../storage/storage-state.ts'
@@ -55,12 +55,14 @@ export function adviceOnUnknownMode(bucket: string): string {
 
 export class UnknownModes {
   readonly #storage: Storage
+  readonly #formats: ValueFormats
   readonly #catalog: BucketCatalog
   /** By bucket. */
   readonly #marks: Map<string, UnknownMode>
 
-  constructor(storage: Storage, catalog: BucketCatalog) {
+  constructor(storage: Storage, formats: ValueFormats, catalog: BucketCatalog) {
     this.#storage = storage
+    this.#formats = formats
     this.#catalog = catalog
     this.#marks = decode(storage.catalog(UNKNOWN_MODES))
     const forgetDecided = (): void =>
@@ -120,7 +122,7 @@ export class UnknownModes {
     if (settings.n !== n) return `the keys of this bucket were stored with n=${n}; ${advice}`
     const versions = recordsOf(this.#storage.memtable, storedNameOf(bucket, generation)).flatMap((one) => one.versions)
     const samples = [...versions.filter((version) => isLive(version, nowMs)).take(SAMPLES_MAX)]
-    if (samples.length > 0 && !samples.some((version) => fitsMode(version, settings.conflict)))
+    if (samples.length > 0 && !samples.some((version) => this.#formats.fitsMode(version, settings.conflict)))
       return `the keys of this bucket were not stored with conflict=${settings.conflict}; ${advice}`
     return { settings, generation, revision: 1 }
   }

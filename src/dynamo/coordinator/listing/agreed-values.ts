@@ -37,7 +37,7 @@ export function agreedValues(deps: ReadingDeps, options: ListOptions, listed: re
     for (const { content } of keyState.versions) bytes += content?.bytes.length ?? 0
     if (digest !== hexOf(keyDigest(keyHash(bucket, key), keyState.versions, keyState.tokenTombstones))) return null
     const found = hasExpiringSibling(keyState) ? null : agreedResult(deps, plan, startedAt, keyState, nowMs, nowMs)
-    return found && answerOf(plan, found)
+    return found && answerOf(deps.formats, plan, found)
   })
 }
 

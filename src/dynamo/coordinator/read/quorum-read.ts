@@ -17,6 +17,7 @@ import { policyOf } from '../../../core/causality/merge-policy.ts'
 import { FIXED_SETTINGS } from '../../../core/membership/bucket-settings.ts'
 import { readGuarantee, readOverlapNeeded, VOLATILE_QUORUM_MS_MAX } from '../../../core/quorum/guarantee.ts'
 import { readVerdict } from '../../../core/quorum/read-tally.ts'
+import type { ValueFormats } from '../../../core/value-formats.ts'
 import { invariant } from '../../../errors.ts'
 import { sleep } from '../../../support/ports/clock.ts'
 import { diagnosticsOf, type Explanation } from '../explanation.ts'
@@ -46,6 +47,7 @@ import {
 
 export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps, StartDeps {
   readonly fanOuts: SharedFanOuts
+  readonly formats: ValueFormats
 }
 
 export interface ReadResult {

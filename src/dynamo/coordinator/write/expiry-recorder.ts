@@ -14,8 +14,8 @@ import { expiryTimestampOf } from '../../../core/causality/hybrid-clock.ts'
 import { greatestTimestamp, isLive, type Version } from '../../../core/causality/version.ts'
 import type { KeyState } from '../../../core/causality/key-state.ts'
 import { keyStateDigest } from '../../../core/causality/key-state-digest.ts'
-import { hasRemovals } from '../../../core/data-types/data-type.ts'
-import { expiredAmong, joinedAfterExpiry } from '../../../core/data-types/expiry.ts'
+import { expiredAmong } from '../../../core/causality/expiry.ts'
+import type { ValueFormats } from '../../../core/value-formats.ts'
 import { invariant, race } from '../../../errors.ts'
 import { writeReceipt } from '../answers.ts'
 import { atBucketW, type KeyPlan } from '../plan.ts'
@@ -25,6 +25,7 @@ import { isNotApplied } from '../write-result.ts'
 import { write, type WritingDeps } from './quorum-write.ts'
 
 export interface ExpiryRecorderDeps extends WritingDeps {
+  readonly formats: ValueFormats
   /** Whether other nodes have confirmed this node's time (`cluster/clocks/clock-watch.ts`). */
   readonly isClockConfirmed: () => boolean
 }
@@ -82,6 +83,7 @@ export class ExpiryRecorder {
    */
   async #writeTombstone(plan: KeyPlan, read: ReadResult, expired: readonly Version[]): Promise<KeyState | null> {
     const { keyState: before, asOfMs } = read
+    const { hasRemovals, joinedAfterExpiry } = this.#deps.formats
     const joined = expired.some(hasRemovals) ? joinedAfterExpiry(before.versions, plan.settings.conflict, asOfMs) : null
     const replaced = joined ? before.versions : expired
     const version: Version = {

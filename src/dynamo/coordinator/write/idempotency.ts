@@ -2,7 +2,6 @@
 // it.
 
 import { crc32 } from 'node:zlib'
-import type { CommandToken } from '../../../core/atomic/result-window.ts'
 import { hashOfFields, hashOfLongBytes, hexOf } from '../../../core/hash64.ts'
 import type { Content, IdempotencyToken } from '../../../core/causality/version.ts'
 import type { WriteNumber } from '../../../core/write-number.ts'
@@ -20,12 +19,6 @@ export function idempotencyTokenOf(
     id: hexOf(hashOfFields(['tag', bucket, key, idempotencyKey])),
     fingerprint: hexOf(hashOfFields(['body', content.contentType, ...meta, bytes])).slice(0, 8),
   }
-}
-
-/** The token of a write in an atomic bucket. */
-export function commandTokenOf(bucket: string, key: string, idempotencyKey: string, content: Content): CommandToken {
-  const { id, fingerprint } = idempotencyTokenOf(bucket, key, idempotencyKey, content)
-  return { id, fingerprint, write: writeNumberIn(idempotencyKey) }
 }
 
 /** Nine digits in base 36 stay below `WRITE_NUMBER_MAX`. */

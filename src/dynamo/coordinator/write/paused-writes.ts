@@ -5,7 +5,7 @@
 //
 // Such a write therefore reads a majority of the primary replicas again, and proceeds only if the key still remembers
 // every idempotent write since this one was sent. Atomic buckets need no such read: see `covers` in
-// core/atomic/result-window.ts.
+// atomic/model/result-window.ts.
 
 import { IDEMPOTENCY_WINDOW_MS } from '../../../core/causality/attempts.ts'
 import { msFromHybrid } from '../../../core/causality/hybrid-clock.ts'

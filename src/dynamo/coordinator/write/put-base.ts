@@ -138,7 +138,7 @@ async function findBase(
     return { type: 'idempotency-mismatch', ...diagnosticsOf(readReceipt(plan, found), explanation) }
   if (earlier) return baseForRetry(started, found, earlier, context)
   const versions = shown(found)
-  if (preconditionFails(precondition, versions, keyState.versions)) {
+  if (preconditionFails(deps.formats, precondition, versions, keyState.versions)) {
     const etag = versions.length ? entityTag(versions) : null
     const recorded = await expiries.record(plan, found)
     return { type: 'precondition-failed', etag, ...diagnosticsOf(readReceipt(plan, recorded), explanation) }

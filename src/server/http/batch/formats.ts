@@ -2,7 +2,7 @@
 // and a value is not kept beyond its result.
 
 import { Packr, Unpackr } from 'msgpackr'
-import { parseInt64 } from '../../../core/atomic/steps.ts'
+import { parseInt64 } from '../../../extensions/key-commands/model/steps.ts'
 import { parseKeepingDigits } from '../../../core/exact-json.ts'
 import { unpack } from '../../../support/message-pack.ts'
 import { acceptWeight } from '../requests/accept.ts'

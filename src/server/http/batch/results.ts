@@ -19,7 +19,7 @@ import type {
   UpdateResult,
   TouchResult,
 } from '../../service/requests.ts'
-import { jsonInteger } from '../../../core/data-types/counter.ts'
+import { jsonInteger } from '../../../extensions/data-types/model/counter.ts'
 import { judgeConditions } from '../requests/conditions.ts'
 import { whyMalformed, whyPreconditionFailed } from '../errors/preconditions.ts'
 import type { Decoder } from '../requests/decoder.ts'

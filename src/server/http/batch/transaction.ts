@@ -3,7 +3,8 @@
 // `index`.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Aborted, Checked, Failure } from '../../../dynamo/coordinator/operations.ts'
+import type { Failure } from '../../../dynamo/coordinator/operations.ts'
+import type { Aborted, Checked } from '../../../extensions/atomic/model/operations.ts'
 import { TRANSACTION_OPS_MAX } from '../../service/limits.ts'
 import type { OperationResult, TransactionOperation, TransactResult } from '../../service/requests.ts'
 import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../errors/failures.ts'

@@ -1,7 +1,7 @@
 // The amount and the sum of an increment in JSON. Both are signed 64-bit integers, and a JSON number is exact only up
 // to 2^53, so larger ones are strings of digits.
 
-import { parseInt64 } from '../../../core/atomic/steps.ts'
+import { parseInt64 } from '../../../extensions/key-commands/model/steps.ts'
 import { keptDigitsOf, parseKeepingDigits } from '../../../core/exact-json.ts'
 import { badField, isFields } from './body-fields.ts'
 import { Refusal } from '../errors/problems.ts'

@@ -1,6 +1,6 @@
 // The body of an update of a set or a map, from a request of its own or from the fields of a batch operation.
 
-import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../../core/data-types/collection.ts'
+import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../../extensions/data-types/model/collection.ts'
 import { keptDigitsOf } from '../../../core/exact-json.ts'
 import { exceededLimit } from '../../../core/json-shape.ts'
 import type { KvService } from '../../service/kv-service.ts'

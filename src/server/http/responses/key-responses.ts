@@ -4,7 +4,7 @@ import type { FastifyReply } from 'fastify'
 import type { Failure, Incremented, RenewOutcome } from '../../../dynamo/coordinator/operations.ts'
 import { type Dot, formatDot } from '../../../core/causality/dot.ts'
 import type { Version } from '../../../core/causality/version.ts'
-import { jsonInteger } from '../../../core/data-types/counter.ts'
+import { jsonInteger } from '../../../extensions/data-types/model/counter.ts'
 import type { NodeApi } from '../../node/api.ts'
 import type {
   DeletedResult,

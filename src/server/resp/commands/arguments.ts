@@ -2,7 +2,7 @@
 // Quorate's own limit.
 
 import { isUtf8 } from 'node:buffer'
-import { isInt64, parseInt64 } from '../../../core/atomic/steps.ts'
+import { isInt64, parseInt64 } from '../../../extensions/key-commands/model/steps.ts'
 import { type Content, NO_META } from '../../../core/causality/version.ts'
 import { checkContent, checkKey } from '../../service/checks.ts'
 import { KEY_BYTES_MAX, TTL_SECONDS_MAX } from '../../service/limits.ts'

@@ -1,6 +1,6 @@
 // The commands that set up a connection.
 
-import { parseInt64 } from '../../../core/atomic/steps.ts'
+import { parseInt64 } from '../../../extensions/key-commands/model/steps.ts'
 import type { Words } from '../parser.ts'
 import { OK, type Reply, ReplyError } from '../reply.ts'
 import { integerOf, quoted, SYNTAX, wordOf, wrongArity } from './arguments.ts'

@@ -1,8 +1,8 @@
 // The commands on hashes.
 
-import { HASH } from '../../../core/atomic/collections.ts'
-import type { Collection } from '../../../core/atomic/decoded-collection.ts'
-import { isInt64, parseInt64 } from '../../../core/atomic/steps.ts'
+import { HASH } from '../../../extensions/key-commands/model/collections.ts'
+import type { Collection } from '../../../extensions/key-commands/model/decoded-collection.ts'
+import { isInt64, parseInt64 } from '../../../extensions/key-commands/model/steps.ts'
 import type { Draft } from '../draft.ts'
 import { REPLY_TOO_LARGE } from '../failures.ts'
 import { REPLY_BYTES_MAX } from '../limits.ts'

@@ -1,7 +1,7 @@
 // The commands on the existence and expiry of keys.
 
-import { COLLECTION_TYPES } from '../../../core/atomic/collections.ts'
-import { type Condition, GET, STAT, type Step } from '../../../core/atomic/steps.ts'
+import { COLLECTION_TYPES } from '../../../extensions/key-commands/model/collections.ts'
+import { type Condition, GET, STAT, type Step } from '../../../extensions/key-commands/model/steps.ts'
 import type { Result } from '../key-operation.ts'
 import { ReplyError } from '../reply.ts'
 import { expiryOf, integerOf, keyOf, quoted, type TimeUnit, wordOf } from './arguments.ts'

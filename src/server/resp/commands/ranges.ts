@@ -1,7 +1,7 @@
 // Reads the scores and ranges in commands on sorted sets, and finds the members in a range by binary search.
 
-import type { Collection } from '../../../core/atomic/decoded-collection.ts'
-import { countWhile, type Member } from '../../../core/atomic/member-list.ts'
+import type { Collection } from '../../../extensions/key-commands/model/decoded-collection.ts'
+import { countWhile, type Member } from '../../../extensions/key-commands/model/member-list.ts'
 import { ReplyError } from '../reply.ts'
 import { integerOf } from './arguments.ts'
 import { NOT_A_FLOAT } from './floats.ts'

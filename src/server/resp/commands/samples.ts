@@ -1,9 +1,9 @@
 // Chooses members at random. A write that runs again chooses anew, which is safe: its reply and the value that it
 // stores always come from the same run.
 
-import type { Collection, CollectionType } from '../../../core/atomic/decoded-collection.ts'
-import type { Member } from '../../../core/atomic/member-list.ts'
-import { GET } from '../../../core/atomic/steps.ts'
+import type { Collection, CollectionType } from '../../../extensions/key-commands/model/decoded-collection.ts'
+import type { Member } from '../../../extensions/key-commands/model/member-list.ts'
+import { GET } from '../../../extensions/key-commands/model/steps.ts'
 import { COSTLY_ELEMENTS_MIN, SAMPLE_BYTES_MAX, SAMPLE_MEMBERS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { type Reply, ReplyError } from '../reply.ts'

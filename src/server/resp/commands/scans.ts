@@ -4,7 +4,7 @@
 // Binary keys are stored under other names (`binary-keys.ts`), so a pattern that starts with text needs a second
 // listing for them. The cursors of the second listing start at `LIST_OFFSETS`.
 
-import { COLLECTION_TYPES } from '../../../core/atomic/collections.ts'
+import { COLLECTION_TYPES } from '../../../extensions/key-commands/model/collections.ts'
 import { checkPrefix } from '../../service/checks.ts'
 import { FIRST_PAGE, nextPage, type PagePosition } from '../../service/key-pages.ts'
 import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'

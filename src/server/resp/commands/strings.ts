@@ -1,6 +1,6 @@
 // The commands on string values.
 
-import { GET, isInt64, type Step } from '../../../core/atomic/steps.ts'
+import { GET, isInt64, type Step } from '../../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../../core/causality/version.ts'
 import type { Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'

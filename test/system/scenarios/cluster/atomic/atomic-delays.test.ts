@@ -1,7 +1,7 @@
 // An idempotent write that is held up on its way must not be applied after its result has left the window.
 
 import { expect, test } from 'vitest'
-import { RESULTS_MAX } from '../../../../../src/core/atomic/result-window.ts'
+import { RESULTS_MAX } from '../../../../../src/extensions/atomic/model/result-window.ts'
 import { invariant } from '../../../../../src/errors.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { beginAtomic, beginIncrement, increment } from './atomic-helpers.ts'

@@ -2,7 +2,7 @@
 // concurrent one (G20).
 
 import { describe, expect, test } from 'vitest'
-import { MARKER_RETENTION_MS } from '../../../../../src/core/data-types/data-type.ts'
+import { MARKER_RETENTION_MS } from '../../../../../src/core/causality/expiry.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { increment } from '../atomic/atomic-helpers.ts'
 import { heal, update, valueOf } from './data-type-helpers.ts'

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { ALL_BUCKETS } from '../../../../../src/core/findings.ts'
-import { encodeHash } from '../../../../../src/core/atomic/collections.ts'
+import { encodeHash } from '../../../../../src/extensions/key-commands/model/collections.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../../../../../src/simulator/machines/simulated-disk.ts'
 import { BUCKET } from '../atomic/atomic-helpers.ts'

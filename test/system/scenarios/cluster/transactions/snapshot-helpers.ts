@@ -1,7 +1,7 @@
 // Helpers for scenarios with snapshots.
 
 import { expect } from 'vitest'
-import type { SnapshotId } from '../../../../../src/core/atomic/snapshot.ts'
+import type { SnapshotId } from '../../../../../src/extensions/snapshots/model/snapshot.ts'
 import type { ListOptions } from '../../../../../src/dynamo/coordinator/operations.ts'
 import { holdersOf } from '../../../../../src/extensions/snapshots/holders.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { HOLD_MS_MAX } from '../../../../../src/extensions/snapshots/limits.ts'
-import type { HoldReply } from '../../../../../src/support/protocol/snapshot-messages.ts'
+import type { HoldReply } from '../../../../../src/extensions/snapshots/model/messages.ts'
 import { beginAtomic, beginIncrement, BUCKET } from '../atomic/atomic-helpers.ts'
 import { KEY, MIB, nodeOf, type Scenario } from '../scenario.ts'
 import {

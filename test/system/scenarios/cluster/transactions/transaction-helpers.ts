@@ -1,8 +1,8 @@
 // Helpers for scenarios with transactions.
 
-import type { KeyOperation, TransactOptions } from '../../../../../src/dynamo/coordinator/operations.ts'
-import type { Locking } from '../../../../../src/core/atomic/lock.ts'
-import type { CommandReply } from '../../../../../src/support/protocol/atomic-messages.ts'
+import type { KeyOperation, TransactOptions } from '../../../../../src/extensions/atomic/model/operations.ts'
+import type { Locking } from '../../../../../src/extensions/atomic/model/lock.ts'
+import type { CommandReply } from '../../../../../src/extensions/atomic/model/messages.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from '../atomic/atomic-helpers.ts'
 import { MIB, nodeOf, type Scenario } from '../scenario.ts'

@@ -1,10 +1,10 @@
 // What transactions read: at one instant without locks, within a limit, and their own results after a lost reply.
 
 import { expect, test } from 'vitest'
-import type { KeyOperation } from '../../../../../src/dynamo/coordinator/operations.ts'
-import type { Locking } from '../../../../../src/core/atomic/lock.ts'
-import type { Cells } from '../../../../../src/core/atomic/steps.ts'
-import type { CommandReply } from '../../../../../src/support/protocol/atomic-messages.ts'
+import type { KeyOperation } from '../../../../../src/extensions/atomic/model/operations.ts'
+import type { Locking } from '../../../../../src/extensions/atomic/model/lock.ts'
+import type { Cells } from '../../../../../src/extensions/key-commands/model/steps.ts'
+import type { CommandReply } from '../../../../../src/extensions/atomic/model/messages.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { beginAtomic } from '../atomic/atomic-helpers.ts'
 import { MIB, type Scenario } from '../scenario.ts'

@@ -1,8 +1,8 @@
 // Transactions on several keys: their meaning, their cost, contention, and coordinators that die.
 
 import { expect, test } from 'vitest'
-import { applyStep, GET } from '../../../../../src/core/atomic/steps.ts'
-import type { KeyOperation, TransactOptions } from '../../../../../src/dynamo/coordinator/operations.ts'
+import { applyStep, GET } from '../../../../../src/extensions/key-commands/model/steps.ts'
+import type { KeyOperation, TransactOptions } from '../../../../../src/extensions/atomic/model/operations.ts'
 import { DotSet } from '../../../../../src/core/causality/dot-set.ts'
 import { decodeDotSet } from '../../../../../src/core/causality/dot-set-bytes.ts'
 import { NO_DISK_FAULTS } from '../../../../../src/simulator/machines/simulated-disk.ts'

@@ -1,0 +1,92 @@
+// The options and outcomes of a transaction.
+
+import type { Content } from '../../../core/causality/version.ts'
+import type {
+  DeleteOutcome,
+  Failure,
+  GetOutcome,
+  IncrementOutcome,
+  KeyOptions,
+  Precondition,
+  PutOutcome,
+  RetryOptions,
+  TouchOutcome,
+  WithReceipt,
+} from '../../../dynamo/coordinator/operations.ts'
+import type { Cells } from '../../key-commands/model/steps.ts'
+
+declare module '../../../dynamo/coordinator/operations.ts' {
+  interface Operations {
+    /** Runs operations on several keys of an atomic bucket at one instant, or not at all. */
+    transact(options: TransactOptions): Promise<TransactOutcome>
+  }
+}
+
+/**
+ * One operation on a key of an atomic bucket. Its fields are those of `PutOptions` and the other options. `check` only has a condition.
+ */
+export interface KeyOperation {
+  readonly op: 'get' | 'check' | 'put' | 'delete' | 'touch' | 'increment'
+  readonly key: string
+  readonly precondition?: Precondition | undefined
+  readonly content?: Content | undefined
+  readonly by?: bigint | undefined
+  readonly combines?: number | undefined
+  readonly ttlMs?: number | null | undefined
+  readonly expiresAtMs?: number | undefined
+  readonly returnRepresentation?: boolean | undefined
+  readonly ignoresContext?: boolean | undefined
+}
+
+/**
+ * Gets the state of every key of its transaction, and returns those that it changes, by `applyStep`. It may run several
+ * times, and on a state that never existed. Only its last run counts, and only if the outcome is `committed`.
+ */
+export type TransactionProgram = (cells: Cells, nowMs: number) => Promise<Cells>
+
+/** A transaction. `key` is the first of `keys`. */
+export interface TransactOptions extends KeyOptions, RetryOptions {
+  /** All keys of the transaction, sorted and without duplicates. */
+  readonly keys: readonly string[]
+  readonly ops: readonly KeyOperation[]
+  /** Runs instead of `ops`. */
+  readonly program?: TransactionProgram
+  /** Whether `program` uses no stored value. The values are then not read, so their size does not matter. */
+  readonly onlyOverwrites?: boolean | undefined
+  /** The time at the end of the timeout that is reserved for the commit. A lock acquired that late is of no use. */
+  readonly commitMs?: number | undefined
+  /** The limit on each value, and on all new values together. */
+  readonly valueBytesMax: number
+}
+
+export interface Checked extends WithReceipt {
+  readonly type: 'checked'
+  /** Null if the key has no value. */
+  readonly etag: string | null
+}
+
+export type OperationOutcome = GetOutcome | PutOutcome | DeleteOutcome | TouchOutcome | IncrementOutcome | Checked
+
+export interface Committed<Result = OperationOutcome> extends WithReceipt {
+  readonly type: 'committed'
+  /** One for each operation. Null for a retry of a transaction that had committed. */
+  readonly results: readonly Result[] | null
+}
+
+/** The operation at `index` failed, so nothing was written. */
+export interface Aborted<Result = OperationOutcome> extends WithReceipt {
+  readonly type: 'aborted'
+  readonly index: number
+  /** `precondition-failed`, `not-an-integer`, `integer-overflow`, or `not-found` for a touch. */
+  readonly failure: Result
+  /** Whether this repeats the outcome of an earlier attempt. The failure then lacks the key's ETag. */
+  readonly isReplayed: boolean
+}
+
+/** Nothing was written. */
+export interface TransactionTooLarge {
+  readonly type: 'transaction-too-large'
+  readonly detail: string
+}
+
+export type TransactOutcome = Committed | Aborted | TransactionTooLarge | Failure
