@@ -59,16 +59,16 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
   const control = (which: SettingName) => {
     const { type, isFixed } = SETTINGS[which]
     const props = {
-      key: which,
       label: which,
       ...SETTING_TEXTS[which].field,
       disabled: existing !== undefined && isFixed === true,
       value: draft[which],
       onChange: (value: string | boolean) => setEdits({ ...edits, [which]: String(value) }),
     }
-    if (type.kind === 'flag') return <CheckField {...props} value={props.value === 'true'} />
+    if (type.kind === 'flag') return <CheckField key={which} {...props} value={props.value === 'true'} />
     const options = type.kind === 'level' ? [...new Set(['quorum', 'all', ...numbers, props.value])] : type.words
-    return options ? <SelectField {...props} options={options} /> : <TextField {...props} />
+    if (options) return <SelectField key={which} {...props} options={options} />
+    return <TextField key={which} {...props} />
   }
   const flags = offered.filter((one) => SETTINGS[one].type.kind === 'flag')
   return (

@@ -169,11 +169,11 @@ async function listBuckets(node: NodeClient, io: CommandIo, all: boolean): Promi
   if (node.isJson) return printJson(io, body)
   const { buckets } = body
   const hasEviction = buckets.some((one) => one.settings.eviction)
-  const listed = settingsWhere(({ isListed = true }) => isListed).filter((name) =>
-    SETTINGS[name].group === 'cache'
-      ? hasEviction
-      : SETTINGS[name].group === 'basic' || buckets.some((one) => name in one.settings),
-  )
+  const listed = settingsWhere(({ isListed = true }) => isListed).filter((name) => {
+    const { group } = SETTINGS[name]
+    if (group === 'storage') return buckets.some((one) => name in one.settings)
+    return group === 'basic' || hasEviction
+  })
   const rows = buckets.map((one) => {
     const settings = withValues(one.settings)
     return [one.name, ...listed.map((name) => cell(settings[name]))]
