@@ -16,6 +16,7 @@ const packr = new Packr({ useRecords: false, moreTypes: true })
 
 const DEFAULTS: Defaults = {
   request: { principal: ANONYMOUS },
+  handedDown: [],
   expiry: { ttlMs: undefined, expiresAtMs: undefined },
   idempotencyKey: undefined,
   isKeyRenamed: false,

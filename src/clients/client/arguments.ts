@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util'
 import { durationMsOf } from '../../support/duration.ts'
+import { HANDED_DOWN_ROWS, type OperationName } from '../../support/key-options.ts'
 import type { KnownErrorCode } from './errors/error-codes.ts'
 import { InvalidRequestError } from './errors/errors.ts'
 import { prefixOf } from './transport/http.ts'
@@ -74,10 +75,25 @@ export function checkDispatcher({ dispatcher, ca, tlsName }: ClientOptions): voi
   )
 }
 
-export function checkQuorum({ r, w, sloppy }: CallOptions): void {
-  checkLevel('r', r)
-  checkLevel('w', w)
-  checkFlag('sloppy', sloppy)
+const CALL_OPTIONS = HANDED_DOWN_ROWS.filter(({ isCallOption }) => isCallOption)
+
+/** The names of the options that a call passes on unchanged with this operation. */
+export function callOptionsOf(op: OperationName): string[] {
+  return CALL_OPTIONS.filter(({ operations }) => operations.includes(op)).map(({ name }) => name)
+}
+
+/** Checks the options that calls pass on unchanged, and adds to `operation` those that apply to it. */
+export function checkCallOptions(options: CallOptions, operation?: { readonly op: OperationName }): void {
+  for (const { name, kind, operations } of CALL_OPTIONS) {
+    const value: unknown = Reflect.get(options, name)
+    if (value === undefined) continue
+    if (kind === 'level') checkLevel(name, value)
+    else if (kind === 'flag') checkFlag(name, value)
+    else if (typeof value !== 'number') checkHeaderText(name, value)
+    // A read ignores `w`, which would only keep it from sharing a request.
+    if (operation === undefined || (operation.op === 'get' && name === 'w')) continue
+    if (operations.includes(operation.op)) Reflect.set(operation, name, value)
+  }
 }
 
 export function checkFlag(name: string, flag: unknown): void {
@@ -86,7 +102,7 @@ export function checkFlag(name: string, flag: unknown): void {
 }
 
 function checkLevel(name: string, level: unknown): void {
-  if (level === undefined || level === 'one' || level === 'quorum' || level === 'all') return
+  if (level === 'one' || level === 'quorum' || level === 'all') return
   if (typeof level === 'number' && Number.isInteger(level) && level >= 1) return
   throw invalid(`${name} must be a number of replicas or one of: one, quorum, all (got ${shown(level)})`, 'bad-quorum')
 }

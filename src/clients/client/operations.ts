@@ -16,6 +16,7 @@ export interface Content {
   readonly meta?: Meta | undefined
 }
 
+/** It also holds any other option of its call that `support/key-options.ts` marks with `isCallOption`. */
 export interface Operation {
   readonly op: 'get' | 'put' | 'delete' | 'touch' | 'increment' | 'update' | 'renew' | 'release'
   readonly bucket: string

@@ -13,7 +13,7 @@ import type { KeyRate } from '../../support/protocol/status-messages.ts'
 import { KeySketch, NAMES_MAX } from './key-sketch.ts'
 import { LocalCache, type Validity } from './local-cache.ts'
 import { ReadCoalescer } from './read-coalescer.ts'
-import { answerFor } from './shared-answer.ts'
+import { answerFor, bypassesLocalCache } from './shared-answer.ts'
 
 /** The most keys that one member contributes to the cluster's report of hot keys. */
 export const KEYS_PER_MEMBER_MAX = 512
@@ -153,13 +153,11 @@ export class HotKeys {
     return validity === null ? read() : this.#cache.fill(idOf(options), validity, read)
   }
 
-  /**
-   * The conditions for serving the read from the local cache, or null if it may not be. A read with `explain` may not,
-   * because it reports what the replicas answered.
-   */
-  #validityOf({ bucket, r, w, explain, isFresh }: Omit<GetOptions, 'key'>): Validity | null {
+  /** The conditions for serving the read from the local cache, or null if it may not be. */
+  #validityOf(options: Omit<GetOptions, 'key'>): Validity | null {
+    const { bucket, r, w } = options
     const inForce = this.#deps.clusterView()?.settingsOf(bucket)
-    if (!inForce?.settings.localCacheMs || inForce.version === NOT_FINALIZED || explain || isFresh) return null
+    if (!inForce?.settings.localCacheMs || inForce.version === NOT_FINALIZED || bypassesLocalCache(options)) return null
     const { settings, version } = inForce
     const level = r ?? settings.r
     // A read ignores W, except that the coordinator refuses one that cannot be met.

@@ -57,8 +57,10 @@ export class ReadCoalescer {
   }
 
   get(options: GetOptions): Promise<GetOutcome> {
+    const level = levelOf(options)
+    if (level === null) return this.#deps.read(options)
     const now = this.#deps.clock.monotonic()
-    const id = `${levelOf(options)}/${idOf(options)}`
+    const id = `${level}/${idOf(options)}`
     return new Promise((resolve, reject) => {
       const caller = { options, deadlineAt: now + options.timeoutMs, resolve, reject }
       const lane = this.#lanes.get(id)

@@ -4,39 +4,43 @@
 import { contextOf } from '../../dynamo/coordinator/answers.ts'
 import type { Found, GetOptions, NotFound } from '../../dynamo/coordinator/operations.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
+import { HANDED_DOWN_ROWS, type HandedDownName, sharingKeyOf } from '../../support/key-options.ts'
 
 export type Answer = Found | NotFound
 
 /**
- * How each option of a read is shared. A new option does not compile until it is listed here: one that changes the
- * answer must become part of `levelOf`, or keep its reads away from `HotKeys`.
+ * How reads share the options that are not left to `support/key-options.ts`. A new option of a read does not compile
+ * until it is in one of the two places.
  */
-type Sharing = Listed<{
-  bucket: 'the same for all'
-  key: 'the same for all'
-  r: 'the same for all'
-  w: 'the same for all'
-  sloppy: 'the same for all'
-  spread: 'chosen for the fan-out'
-  trace: 'chosen for the fan-out'
-  asksAll: 'chosen for the fan-out'
-  ignoresContext: 'per caller'
-  times: 'per caller'
-  timeoutMs: 'per caller'
-  explain: 'per caller'
-  isFresh: 'per caller'
-  trustsAbsence: 'per caller'
-  expectConflict: 'per caller'
-  context: 'per caller'
-  relaxesLimits: 'no effect on reads'
-  salvage: 'never shared'
-}>
-type Listed<Table extends Record<keyof GetOptions, string>> = Table
-type SameForAll = { [Name in keyof Sharing]: Sharing[Name] extends 'the same for all' ? Name : never }[keyof Sharing]
+const SHARING: Record<Exclude<keyof GetOptions, HandedDownName> | 'explain' | 'expectConflict', string> = {
+  bucket: 'the same for all',
+  key: 'the same for all',
+  spread: 'chosen for the fan-out',
+  trace: 'chosen for the fan-out',
+  asksAll: 'chosen for the fan-out',
+  ignoresContext: 'per caller',
+  times: 'per caller',
+  timeoutMs: 'per caller',
+  explain: 'per caller',
+  isFresh: 'per caller',
+  trustsAbsence: 'per caller',
+  expectConflict: 'per caller',
+  context: 'per caller',
+  relaxesLimits: 'no effect on reads',
+  salvage: 'never shared',
+}
+const FROM_TABLE = HANDED_DOWN_ROWS.filter(({ name }) => !(name in SHARING))
+/** The local cache has one answer for each key, and knows only which quorums that answer satisfies. */
+const NOT_CACHED = FROM_TABLE.filter(({ name }) => name !== 'r' && name !== 'w' && name !== 'sloppy')
 
-/** The options besides bucket and key in which reads must agree to share an answer. */
-export function levelOf({ r, w, sloppy }: Pick<GetOptions, SameForAll>): string {
-  return r === undefined && w === undefined && sloppy === undefined ? '' : `${r} ${w} ${sloppy}`
+/** The options besides bucket and key in which reads must agree to share an answer. Null if the read shares none. */
+export function levelOf(options: GetOptions): string | null {
+  return sharingKeyOf(options, FROM_TABLE)
+}
+
+/** A read with `explain` reports what the replicas answered. */
+export function bypassesLocalCache(options: Omit<GetOptions, 'key'>): boolean {
+  return options.explain || options.isFresh || NOT_CACHED.some(({ name }) => Reflect.get(options, name) !== undefined)
 }
 
 /** Returns the answer with the caller's context joined in, or null if the answer does not include that context. */

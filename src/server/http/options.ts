@@ -1,8 +1,16 @@
-// The options of the operations on keys. Single requests (`requests/request-headers.ts`), batches (`batch/fields.ts`)
-// and the OpenAPI document all take an option's names, type and limits from this table.
+// The type, limits and description of each option of the operations on keys, for single requests, batches and the
+// OpenAPI document. An option that the client or a command sends has its names in `support/key-options.ts`.
 
 import { type TProperties, Type } from 'typebox'
 import { CONFLICT_MODES } from '../../core/causality/merge-policy.ts'
+import {
+  EXPIRING,
+  HANDED_DOWN_ROWS,
+  KEY,
+  KEY_OPTIONS,
+  type KeyOption,
+  type OperationName,
+} from '../../support/key-options.ts'
 import { optional, text } from '../../support/schemas/parts.ts'
 import { CONTENT_CODINGS_WANTED } from '../service/content-codings.ts'
 import {
@@ -31,19 +39,7 @@ import {
 } from './option-values.ts'
 import { parameterOf } from './parameters.ts'
 
-/**
- * The operations that take a TTL. `batch` and `transaction` stand for the headers and query of those requests, which
- * their operations inherit.
- */
-const EXPIRING = ['put', 'touch', 'increment', 'update', 'batch', 'transaction'] as const
-const WRITE = [...EXPIRING, 'delete'] as const
-const KEY = [...WRITE, 'get'] as const
-const LEASE = ['renew', 'release'] as const
-
-export type OperationName = (typeof KEY | typeof LEASE)[number] | 'list' | 'delete-prefix' | 'watch' | 'changes'
-
-/** An option's name as a header, as a query parameter, and as a field of an operation in a batch. */
-interface Names extends Readonly<Partial<Record<'header' | 'parameter' | 'field', string | undefined>>> {
+interface Declared extends KeyOption {
   /**
    * Whether a write must not ignore the option. In its query, a write refuses every name of such an option other than
    * `parameter`. In its headers, it refuses the synonyms (`support/spelling/synonyms.ts`).
@@ -51,16 +47,15 @@ interface Names extends Readonly<Partial<Record<'header' | 'parameter' | 'field'
   readonly isCritical?: boolean | undefined
 }
 
-export interface Option<T> extends Names {
+export interface Option<T> extends Declared {
   readonly type: OptionType<T>
-  readonly operations: readonly OperationName[]
   readonly description: string
 }
 
 /** All options have one shape, which keeps their readers monomorphic. */
-function option<T>(names: Names, type: OptionType<T>, operations: readonly OperationName[], about: string): Option<T> {
+function option<T>(declared: Declared, type: OptionType<T>, about: string): Option<T> {
   const description = type.wanted === '' ? about : `${about} It must be ${type.wanted}.`
-  const { header, parameter, field, isCritical } = names
+  const { header, parameter, field, operations, isCritical } = declared
   return { header, parameter, field, isCritical, type, operations, description }
 }
 
@@ -75,185 +70,148 @@ const ENTITY_TAGS: OptionType<string> = {
 }
 
 export const OPTIONS = {
-  r: option(
-    { header: 'quorate-r', parameter: 'r', field: 'r' },
-    LEVEL,
-    [...KEY, ...LEASE, 'list', 'delete-prefix'],
-    'Replicas that must answer a read. Default: the bucket’s.',
-  ),
-  w: option(
-    { header: 'quorate-w', parameter: 'w', field: 'w' },
-    LEVEL,
-    [...KEY, ...LEASE, 'delete-prefix'],
-    'Replicas that must acknowledge a write. Default: the bucket’s.',
-  ),
+  r: option(KEY_OPTIONS.r, LEVEL, 'Replicas that must answer a read. Default: the bucket’s.'),
+  w: option(KEY_OPTIONS.w, LEVEL, 'Replicas that must acknowledge a write. Default: the bucket’s.'),
   sloppy: option(
-    { header: 'quorate-sloppy', parameter: 'sloppy', field: 'sloppy' },
+    KEY_OPTIONS.sloppy,
     BOOLEAN,
-    [...KEY, ...LEASE, 'list'],
     'Whether fallbacks may replace unreachable primary replicas. Default: the bucket’s.',
   ),
   timeout: option(
-    { header: 'quorate-timeout', parameter: 'timeout', field: 'timeout' },
+    KEY_OPTIONS.timeoutMs,
     duration(1, OPERATION_TIMEOUT_MS_MAX, 'milliseconds', '500ms or 2s'),
-    [...KEY, ...LEASE, 'list', 'delete-prefix', 'changes'],
     `Time for the whole operation, which in a batch counts from its own start. Default: ${OPERATION_TIMEOUT_MS}.`,
   ),
   explain: option(
-    { parameter: 'explain', field: 'explain' },
+    KEY_OPTIONS.explain,
     BOOLEAN,
-    [...KEY, ...LEASE],
     'Adds each replica’s answer (Quorate-Explain), the vector clock (Quorate-Clock) and each version’s dot.',
   ),
   deadline: option(
-    { header: 'quorate-deadline' },
+    { header: 'quorate-deadline', operations: [...KEY, 'delete-prefix'] },
     TIME,
-    [...KEY, 'delete-prefix'],
     'When the client stops waiting, in milliseconds since 1970 on the node’s clock. It shortens the timeout. An operation that would start later is refused with `deadline-passed`, whose `nowMs` is the node’s time.',
   ),
   ttl: option(
-    { header: 'quorate-ttl', parameter: 'ttl', field: 'ttl', isCritical: true },
+    { ...KEY_OPTIONS.ttlMs, isCritical: true },
     orNoExpiry(duration(1, TTL_SECONDS_MAX * 1000, 'seconds', '500ms, 60s, 5m, 1h or 7d')),
-    EXPIRING,
     'Time until the value expires. Default: the bucket’s.',
   ),
+  // `openapi/schemas.ts` describes the field, which also takes a number.
   expires: option(
-    { header: 'quorate-expires', isCritical: true },
+    { ...KEY_OPTIONS.expiresAtMs, field: undefined, isCritical: true },
     DATE_TIME,
-    EXPIRING,
     'Instead of Quorate-TTL: when the value expires, as a read has returned it. A time that has passed on the node’s clock, or is over 100 years ahead, gets `bad-request` with `"invalid": "expiry"`.',
   ),
   context: option(
-    { header: 'quorate-context', field: 'context', isCritical: true },
+    { ...KEY_OPTIONS.context, isCritical: true },
     token(4096),
-    KEY,
     'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect. An increment ignores it.',
   ),
   expectConflict: option(
-    { header: 'quorate-expect-conflict', field: 'expectConflict', isCritical: true },
+    { ...KEY_OPTIONS.expectConflict, isCritical: true },
     word(CONFLICT_MODES),
-    [...KEY, ...LEASE, 'list', 'delete-prefix', 'watch', 'changes'],
     'The request is refused with `wrong-bucket-mode`, and changes nothing, unless the bucket has this mode. A bucket that is not configured has the default mode.',
   ),
   expectCluster: option(
-    { header: 'expect-cluster', isCritical: true },
+    { header: 'expect-cluster', isCritical: true, operations: KEY_OPTIONS.expectConflict.operations },
     TEXT,
-    [...KEY, ...LEASE, 'list', 'delete-prefix', 'watch', 'changes'],
     'On any route: the request is refused with `wrong-cluster` unless this is the `id` in `/v1/cluster`.',
   ),
-  sibling: option({ parameter: 'sibling' }, TEXT, ['get'], 'Selects one sibling by its version.'),
+  sibling: option({ parameter: 'sibling', operations: ['get'] }, TEXT, 'Selects one sibling by its version.'),
   resolve: option(
-    { header: 'quorate-resolve', parameter: 'resolve', field: 'resolve' },
+    { header: 'quorate-resolve', parameter: 'resolve', field: 'resolve', operations: ['get', 'watch', 'batch'] },
     word(['newest']),
-    ['get', 'watch', 'batch'],
     'A read of a key with siblings returns the one with the greatest timestamp, with the context of all, instead of 300. Nothing stored changes.',
   ),
   relaxLimits: option(
-    { parameter: 'relaxLimits' },
+    { parameter: 'relaxLimits', operations: EXPIRING.filter((name) => name !== 'transaction') },
     BOOLEAN,
-    EXPIRING.filter((name) => name !== 'transaction'),
     'Lets a copy of a key exceed the limits on siblings, collections and counters, as concurrent writes can. A batch then also stores content types and metadata that do not fit in headers.',
   ),
   idempotencyKey: option(
-    { header: 'idempotency-key', field: 'idempotencyKey', isCritical: true },
+    { ...KEY_OPTIONS.idempotencyKey, isCritical: true },
     quotable(IDEMPOTENCY_KEY_MAX),
-    WRITE,
     'Requests with the same key within 24 h count as one write. In an atomic bucket the window is 5 minutes, or the key’s last 4096 such writes. A counter remembers its last 2048, and a set or map its last 128. Only the header takes quotes.',
   ),
   retryAge: option(
-    { header: 'quorate-retry-age', field: 'retryAge' },
+    KEY_OPTIONS.retryAgeMs,
     duration(0, TTL_SECONDS_MAX * 1000, 'milliseconds', '2s'),
-    WRITE,
     'On a retry with an Idempotency-Key in an atomic or counter bucket: the time since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
   ),
   hedgeGeneration: option(
-    { header: 'quorate-hedge-generation', field: 'hedgeGeneration' },
+    KEY_OPTIONS.hedgeGeneration,
     COUNT,
-    ['put', 'delete', 'touch', 'increment'],
     'On an attempt that may be retried before its deadline, under Quorate-Fence or an atomic write’s Idempotency-Key: the bucket’s Quorate-Generation. In another generation, or if an atomic key does not remember as far back as Quorate-Retry-Age, the attempt fails with `hedge-refused`.',
   ),
   fence: option(
-    { header: 'quorate-fence', field: 'fence' },
+    KEY_OPTIONS.fence,
     FENCE,
-    ['put', 'delete'],
     'In `siblings` and `lww` buckets: two times, and a random id that the attempts of one write share. The attempt gets a timestamp after the first time and up to the second, or fails with `outside-fence`. The first time is 0 for a first attempt, and for a retry it is the second time of the attempt before.',
   ),
   lease: option(
-    { header: 'quorate-lease', field: 'lease' },
+    KEY_OPTIONS.leaseMs,
     duration(1, LEASE_MS_MAX, 'seconds', '500ms or 10s'),
-    ['get', 'renew', 'batch'],
     'How long the caller would hold the lease to compute the value. It needs a bucket with eviction. A read may then return a token, a stale value or a negative entry. On a miss it waits for another holder, except in a batch.',
   ),
   leaseToken: option(
-    { header: 'quorate-lease-token', field: 'leaseToken', isCritical: true },
+    { ...KEY_OPTIONS.leaseToken, isCritical: true },
     token(128),
-    ['put', 'delete', ...LEASE, 'batch'],
     'The token from a lease read of this key. A PUT with it stores the computed value, and a DELETE records that the value does not exist. Both fail with `lease-lost` if the key was written or deleted since the grant.',
   ),
   ifMatch: option(
-    { header: 'if-match', field: 'ifMatch', isCritical: true },
+    { ...KEY_OPTIONS.ifMatch, isCritical: true },
     ENTITY_TAGS,
-    KEY,
     '`*` or entity tags. The request succeeds only if the current ETag is one of them. Weak tags never match.',
   ),
   ifNoneMatch: option(
-    { header: 'if-none-match', field: 'ifNoneMatch', isCritical: true },
+    { ...KEY_OPTIONS.ifNoneMatch, isCritical: true },
     ENTITY_TAGS,
-    KEY,
     'On PUT and DELETE: `*`, to write only if the key has no live value. On GET and HEAD: `*` or entity tags; a match returns 304.',
   ),
   ifModifiedSince: option(
-    { header: 'if-modified-since' },
+    { header: 'if-modified-since', operations: ['get'] },
     TEXT,
-    ['get'],
     'An HTTP date. Returns 304 if the key has not been written since.',
   ),
   ifUnmodifiedSince: option(
-    { header: 'if-unmodified-since' },
+    { header: 'if-unmodified-since', operations: ['get'] },
     TEXT,
-    ['get'],
     'An HTTP date. Returns 412 if the key has been written since. Ignored if If-Match is present.',
   ),
   range: option(
-    { header: 'range' },
+    { header: 'range', operations: ['get'] },
     TEXT,
-    ['get'],
     'One range of the stored bytes: `bytes=0-99`, `bytes=100-` or `bytes=-100`. Anything else is ignored.',
   ),
   ifRange: option(
-    { header: 'if-range' },
+    { header: 'if-range', operations: ['get'] },
     TEXT,
-    ['get'],
     'An ETag. Unless it is the current one, Range is ignored. A date never matches.',
   ),
   contentEncoding: option(
-    { header: 'content-encoding', field: 'contentEncoding' },
+    { header: 'content-encoding', field: 'contentEncoding', operations: ['put'] },
     { ...TEXT, wanted: CONTENT_CODINGS_WANTED },
-    ['put'],
     'How the value is already encoded. It is stored and returned with the value, whose bytes stay as they are.',
   ),
   meta: option(
-    { header: 'quorate-meta-*', field: 'meta' },
+    { header: 'quorate-meta-*', field: 'meta', operations: ['put', 'batch', 'transaction'] },
     { ...TEXT, schema: Type.Record(text(), text()) },
-    ['put', 'batch', 'transaction'],
     `Any number of names and values, which are stored and returned with the value. Without the headers’ prefix, they may total ${SERVICE_LIMITS.metaBytesMax} bytes.`,
   ),
   prefer: option(
-    { header: 'prefer' },
+    { header: 'prefer', operations: ['put'] },
     TEXT,
-    ['put'],
     '`return=representation` returns the stored value or siblings in the response (RFC 7240).',
   ),
   traceparent: option(
-    { header: 'traceparent' },
+    { header: 'traceparent', operations: [...KEY, 'list', 'delete-prefix'] },
     TEXT,
-    [...KEY, 'list', 'delete-prefix'],
     'W3C Trace Context. It is propagated to logs and to requests to peers.',
   ),
   tracestate: option(
-    { header: 'tracestate' },
+    { header: 'tracestate', operations: [...KEY, 'list', 'delete-prefix'] },
     TEXT,
-    [...KEY, 'list', 'delete-prefix'],
     'W3C Trace Context. Up to 512 characters are propagated with a valid traceparent.',
   ),
 }
@@ -263,6 +221,11 @@ const ABOUT_ALIAS =
   'Another name of Idempotency-Key, which wins if both are sent. It is ignored where Idempotency-Key would get 400.'
 
 const ALL: readonly Option<unknown>[] = Object.values(OPTIONS)
+
+/** The options that single requests and batches read without code of their own, by name. */
+export const HANDED_DOWN: ReadonlyMap<string, Option<unknown>> = new Map(
+  HANDED_DOWN_ROWS.map(({ name }) => [name, OPTIONS[name]]),
+)
 
 export const HEADER_NAMES: readonly string[] = ALL.flatMap(({ header }) => header ?? [])
 

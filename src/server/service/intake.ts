@@ -15,9 +15,9 @@ import type { NodeApi } from '../node/api.ts'
 import { type Admission, OVERLOADED, type Work } from './admission.ts'
 import { applyDeadline } from './checks.ts'
 import { bytesOf, countOutcome, countRequest } from './costs.ts'
-import { METHODS, type MethodDeps, type MethodRules, type RequestOf, type ResultOf } from './methods.ts'
+import { METHODS, type MethodDeps, type MethodRules } from './methods.ts'
 import type { NewBuckets } from './new-buckets.ts'
-import type { Caller, Rejected } from './requests.ts'
+import type { Caller, Rejected, RequestOf, ResultOf } from './requests.ts'
 
 export type IntakeNode = Pick<NodeApi, 'coordinator' | 'endOfTurn' | 'readiness' | 'nowMs' | 'getBucket' | 'status'>
 

@@ -26,6 +26,7 @@ import { type CausalContext, EMPTY_CONTEXT, openContext, sealContext } from '../
 import { openLease, sealLease } from '../../core/causality/lease-token.ts'
 import { asWritten } from '../../core/causality/touch.ts'
 import { parseFence } from '../../core/fence.ts'
+import { HANDED_DOWN_ROWS, type OperationName } from '../../support/key-options.ts'
 import { readNarrowed } from '../../support/narrowed-context.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from './access-control.ts'
@@ -60,54 +61,21 @@ import {
 } from './limits.ts'
 import {
   type DeleteRequest,
-  type DeleteResult,
-  type ExecuteRequest,
-  type ExecuteResult,
   type GetResult,
-  type IncrementRequest,
-  type IncrementResult,
   type ItemState,
   type KeyRequest,
-  type LeaseReadRequest,
-  type LeaseReadResult,
+  LISTING_OPTIONS,
   type ListRequest,
   type ListResult,
-  type UpdateRequest,
-  type UpdateResult,
   type PageResult,
   type PutRequest,
-  type PutResult,
   type Rejected,
   rejected,
-  type RenewRequest,
-  type RenewResult,
-  type TouchRequest,
-  type TouchResult,
-  type TransactRequest,
-  type TransactResult,
+  type RequestOf,
+  type ResultOf,
 } from './requests.ts'
 import type { BucketPermission } from './scopes.ts'
 import { type SingleRequest, transactOptions, transactResult } from './transactions.ts'
-
-interface Signatures {
-  get: [KeyRequest, GetResult]
-  put: [PutRequest, PutResult]
-  delete: [DeleteRequest, DeleteResult]
-  touch: [TouchRequest, TouchResult]
-  increment: [IncrementRequest, IncrementResult]
-  update: [UpdateRequest, UpdateResult]
-  /** Several steps on one key of an atomic bucket, as one linearizable write. */
-  execute: [ExecuteRequest, ExecuteResult]
-  /** Operations on several keys of an atomic bucket. */
-  transact: [TransactRequest, TransactResult]
-  /** One attempt; see `KvService.leaseRead`. */
-  leaseRead: [LeaseReadRequest, LeaseReadResult]
-  renewLease: [RenewRequest, RenewResult]
-  list: [ListRequest, ListResult]
-}
-
-export type RequestOf<M extends Method> = Signatures[M][0]
-export type ResultOf<M extends Method> = Signatures[M][1]
 
 export interface MethodDeps {
   readonly node: Pick<NodeApi, 'clusterId' | 'sealer' | 'readiness' | 'nowMs' | 'getBucket' | 'callers'>
@@ -154,7 +122,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
       const options: Mutable<GetOptions> = { bucket: request.bucket, key: request.key, timeoutMs: 0, trace: null }
       if (request.times !== undefined) options.times = request.times
       if (request.salvage === true) options.salvage = true
-      return prepare(request, options, deps) ?? prepareContext(request, options, deps) ?? options
+      return prepare(request, options, deps, 'get') ?? prepareContext(request, options, deps) ?? options
     },
     resultOf: readResult,
   },
@@ -166,7 +134,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
       const options: Mutable<PutOptions> = { bucket, key, timeoutMs: 0, trace: null, content }
       if (request.returnRepresentation === true) options.returnRepresentation = true
       return (
-        prepare(request, options, deps) ??
+        prepare(request, options, deps, 'put') ??
         checkContent(content, deps.limits) ??
         checkBudget(content, bucket, deps.node) ??
         prepareWrite(request, options, deps) ??
@@ -186,7 +154,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
     optionsOf: (request, deps) => {
       const options: Mutable<DeleteOptions> = { bucket: request.bucket, key: request.key, timeoutMs: 0, trace: null }
       return (
-        prepare(request, options, deps) ??
+        prepare(request, options, deps, 'delete') ??
         prepareWrite(request, options, deps) ??
         prepareRetry(request, options) ??
         options
@@ -203,7 +171,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
       const options: Mutable<TouchOptions> = { bucket, key, timeoutMs: 0, trace: null, ttlMs: ttlMs ?? null }
       if (precondition !== undefined) options.precondition = precondition
       return (
-        prepare(request, options, deps) ??
+        prepare(request, options, deps, 'touch') ??
         // A touch always applies to the latest value.
         (request.context === 'latest' ? null : prepareContext(request, options, deps)) ??
         (ttlMs === undefined && expiresAtMs === undefined ? NO_TTL : checkTtl(ttlMs)) ??
@@ -226,7 +194,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
       if (request.context === 'latest') options.trustsAbsence = true
       if (precondition !== undefined) options.precondition = precondition
       return (
-        prepare(request, options, deps) ??
+        prepare(request, options, deps, 'increment') ??
         (isInt64(by) ? null : BAD_AMOUNT) ??
         prepareTtl(request, options) ??
         prepareExpiry(request, options, deps) ??
@@ -245,7 +213,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
       if (request.context === 'latest') options.trustsAbsence = true
       if (precondition !== undefined) options.precondition = precondition
       return (
-        prepare(request, options, deps) ??
+        prepare(request, options, deps, 'update') ??
         (request.context === 'latest' ? null : prepareContext(request, options, deps)) ??
         checkElements([...(add ?? []), ...remove, ...(set ?? []).map(([field]) => field)]) ??
         prepareTtl(request, options) ??
@@ -274,7 +242,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
         steps,
       }
       return (
-        prepare(request, options, deps) ??
+        prepare(request, options, deps, 'put') ??
         checkSteps(steps, limits, node.nowMs()) ??
         prepareRetry(request, options) ??
         options
@@ -290,7 +258,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
       const options = transactOptions(request, deps, (single) => rulesOf(single).optionsOf(single, deps))
       if ('type' in options) return options
       const anchored = { ...request, key: options.key }
-      return prepare(anchored, options, deps) ?? prepareRetry(anchored, options) ?? options
+      return prepare(anchored, options, deps, 'transaction') ?? prepareRetry(anchored, options) ?? options
     },
     resultOf: (outcome, request, deps) =>
       transactResult(outcome, request, (one, single) => rulesOf(single).resultOf(one, single, deps)),
@@ -304,7 +272,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
       const leaseMs = deps.access.allows(principal, 'write', bucket) ? request.leaseMs : null
       const options: Mutable<LeaseReadOptions> = { bucket, key, timeoutMs: 0, trace: null, leaseMs }
       return (
-        prepare(request, options, deps) ??
+        prepare(request, options, deps, 'get') ??
         checkLease(request.leaseMs) ??
         prepareContext(request, options, deps) ??
         options
@@ -325,7 +293,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
     optionsOf: (request, deps) => {
       const { bucket, key, leaseToken, leaseMs } = request
       const options: Mutable<KeyOptions> = { bucket, key, timeoutMs: 0, trace: null }
-      const rejection = prepare(request, options, deps) ?? (leaseMs === 0 ? null : checkLease(leaseMs))
+      const rejection = prepare(request, options, deps, 'renew') ?? (leaseMs === 0 ? null : checkLease(leaseMs))
       if (rejection !== null) return rejection
       const lease = openLease(leaseToken, bucket, key, deps.node.sealer)
       return lease === null ? BAD_LEASE_TOKEN : { ...options, lease, leaseMs }
@@ -366,7 +334,7 @@ function readResult(outcome: GetOutcome, request: KeyRequest, deps: MethodDeps):
 }
 
 function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | ListResult {
-  const { bucket, prefix = '', limit = LIST_LIMIT_DEFAULT, cursor = '', timeoutMs = OPERATION_TIMEOUT_MS, r } = request
+  const { bucket, prefix = '', limit = LIST_LIMIT_DEFAULT, cursor = '', timeoutMs = OPERATION_TIMEOUT_MS } = request
   const { start = '', end = '', order = start || end ? 'asc' : undefined } = request
   const rejection =
     checkNames(bucket) ??
@@ -382,23 +350,13 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
   if (cursor.length > CURSOR_CHARS_MAX || !isOffset) return { type: 'bad-cursor' }
   // The coordinator decodes the cursor, which is a position in the order of the listing.
   const options: Mutable<ListOptions> = { bucket, prefix, limit, cursor: cursor === '' ? null : cursor, timeoutMs }
-  if (r !== undefined) options.r = r
   if (order !== undefined) options.order = order
   if (start !== '') options.start = start
   if (end !== '') options.end = end
   if (typeof request.trace === 'string') options.trace = request.trace
-  if (request.fromOffset !== undefined) options.fromOffset = fromOffset
-  if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
-  if (request.mayCount === true) options.mayCount = true
-  if (request.cursorPerKey === true) options.cursorPerKey = true
-  if (request.wantsValues === true) options.wantsValues = true
-  if (request.salvage === true) options.salvage = true
-  if (request.forDeletion !== undefined) options.forDeletion = request.forDeletion
-  if (request.resizeRoom !== undefined) options.resizeRoom = request.resizeRoom
-  if (request.lines !== undefined) {
-    if (order !== undefined || request.salvage === true) return NOT_WITH_LINES
-    options.lines = request.lines
-  }
+  for (const name of LISTING_OPTIONS)
+    if (request[name] !== undefined && request[name] !== false) Reflect.set(options, name, request[name])
+  if (request.lines !== undefined && (order !== undefined || request.salvage === true)) return NOT_WITH_LINES
   if (request.snapshot === undefined) return options
   if (order !== undefined || request.salvage === true) return NOT_WITH_SNAPSHOT
   const snapshot = openSnapshotId(request.snapshot, node.sealer)
@@ -427,17 +385,19 @@ function pageResult(
  * Validates the request and copies the common options. An undefined option stays absent, so that the bucket's setting
  * applies.
  */
-function prepare(request: KeyRequest, options: Mutable<KeyOptions>, deps: MethodDeps): Rejected | null {
-  const { r, w, sloppy, timeoutMs = OPERATION_TIMEOUT_MS } = request
+function prepare(
+  request: KeyRequest,
+  options: Mutable<KeyOptions>,
+  deps: MethodDeps,
+  operation: OperationName,
+): Rejected | null {
+  const { timeoutMs = OPERATION_TIMEOUT_MS } = request
   options.timeoutMs = timeoutMs
   options.trace = request.trace ?? null
-  if (r !== undefined) options.r = r
-  if (w !== undefined) options.w = w
-  if (sloppy !== undefined) options.sloppy = sloppy
+  for (const { name, operations } of HANDED_DOWN_ROWS)
+    if (request[name] !== undefined && operations.includes(operation)) Reflect.set(options, name, request[name])
   if (request.ignoresContext === true) options.ignoresContext = true
-  if (request.explain === true) options.explain = true
   if (request.relaxesLimits === true) options.relaxesLimits = true
-  if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
   return (
     checkNames(request.bucket, request.key) ??
     checkReady(deps.node, request.arrivedBeforeDrain) ??

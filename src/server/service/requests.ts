@@ -2,18 +2,22 @@
 // causal context is the sealed token that a client holds, and that a request can be rejected before it reaches the
 // coordinator.
 
+import type { Method } from '../../dynamo/coordinator/calls.ts'
 import type { Item } from '../../core/receiver.ts'
 import type {
   Deleted,
+  DeleteOptions,
   Failure,
   Found,
+  GetOptions,
+  IncrementOptions,
   IncrementOutcome,
   LeaseState,
   ListOptions,
   ListOutcome,
   NotFound,
   Page,
-  Precondition,
+  PutOptions,
   Updated,
   UpdateOptions,
   RenewOutcome,
@@ -32,7 +36,7 @@ import type { ExecuteOutcome } from '../../extensions/key-commands/model/operati
 import type { Step } from '../../extensions/key-commands/model/steps.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content } from '../../core/causality/version.ts'
-import type { Level } from '../../core/membership/bucket-settings.ts'
+import type { HandedDownName } from '../../support/key-options.ts'
 import type { FirstWriteOutcome, NewBucketMode, NodeApi } from '../node/api.ts'
 
 /** The authenticated sender of a request. */
@@ -73,17 +77,16 @@ export interface BucketRequest {
   readonly expectConflict?: ConflictMode | undefined
 }
 
+/** Options that the service hands to the coordinator unchanged, and that `coordinator/operations.ts` describes. */
+type HandedDown<Options, Names extends keyof Options> = { readonly [Name in Names]?: Options[Name] | undefined }
+
 /** An option that is undefined takes the bucket's setting or the service's default. */
-export interface KeyRequest extends BucketRequest {
+export interface KeyRequest
+  extends BucketRequest, HandedDown<GetOptions & PutOptions, HandedDownName | 'relaxesLimits' | 'times' | 'salvage'> {
   readonly key: string
-  readonly r?: Level | undefined
-  readonly w?: Level | undefined
-  readonly sloppy?: boolean | undefined
   readonly timeoutMs?: number | undefined
   /** A W3C `traceparent` with its `tracestate` (`telemetry/trace-context.ts`), passed on to peers. */
   readonly trace?: string | null | undefined
-  /** Whether the outcome lists each replica's answer. */
-  readonly explain?: boolean | undefined
   /** The token from an earlier outcome for this key. A write also accepts `latest`. */
   readonly context?: string | undefined
   /**
@@ -99,24 +102,12 @@ export interface KeyRequest extends BucketRequest {
    * lease token or content encoding.
    */
   readonly items?: readonly Item[] | undefined
-  /** For a read: how many identical client reads it represents, so that all count towards the key's request rate. */
-  readonly times?: number | undefined
-  /** See `KeyOptions`. */
-  readonly relaxesLimits?: boolean | undefined
-  /** See `GetOptions`. */
-  readonly salvage?: boolean | undefined
 }
 
-export interface DeleteRequest extends KeyRequest {
-  readonly precondition?: Precondition | undefined
-  /** Outside atomic buckets it applies only to a PUT. */
-  readonly idempotencyKey?: string | undefined
-  /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. For atomic buckets. */
-  readonly retryAgeMs?: number | undefined
-  /** See `RetryOptions`. */
-  readonly combines?: number | undefined
-  /** See `RetryOptions`. */
-  readonly hedgeGeneration?: number | undefined
+export interface DeleteRequest
+  extends
+    KeyRequest,
+    HandedDown<DeleteOptions, 'precondition' | 'idempotencyKey' | 'retryAgeMs' | 'combines' | 'hedgeGeneration'> {
   /** The text of a fence (`core/fence.ts`). */
   readonly fence?: string | undefined
   /** From a lease read. It makes a PUT a lease write, and a DELETE a negative entry. */
@@ -139,34 +130,24 @@ export interface RenewRequest extends KeyRequest {
   readonly leaseMs: number
 }
 
-export interface PutRequest extends DeleteRequest {
+/** `expiresAtMs` must be in the future. */
+type Expiry = HandedDown<PutOptions, 'ttlMs' | 'expiresAtMs'>
+
+export interface PutRequest extends DeleteRequest, Expiry {
   readonly content: Content
-  /** Null means no expiry, whatever the bucket's default. */
-  readonly ttlMs?: number | null | undefined
-  /** The expiry in milliseconds since the epoch, which must be in the future. It takes precedence over `ttlMs`. */
-  readonly expiresAtMs?: number | undefined
   /** How `content.bytes` is already encoded, such as `gzip`. `contentEncodingOf` reads it from a stored value. */
   readonly contentEncoding?: string | undefined
   /** Whether the outcome includes the versions that are live after the write. */
   readonly returnRepresentation?: boolean | undefined
 }
 
-export interface TouchRequest extends DeleteRequest {
-  /** Null removes the expiry. A request with neither this nor `expiresAtMs` is rejected. */
-  readonly ttlMs?: number | null | undefined
-  /** As in `PutRequest`. */
-  readonly expiresAtMs?: number | undefined
-}
+/** A `ttlMs` of null removes the expiry. A request with neither that nor `expiresAtMs` is rejected. */
+export interface TouchRequest extends DeleteRequest, Expiry {}
 
-export interface IncrementRequest extends DeleteRequest, Pick<PutRequest, 'ttlMs' | 'expiresAtMs'> {
-  /** A signed 64-bit integer. The expiry applies only if the increment creates the key. */
-  readonly by: bigint
-}
+export interface IncrementRequest extends DeleteRequest, Expiry, Pick<IncrementOptions, 'by'> {}
 
 /** A TTL replaces the key's expiry. Without one, the bucket's default applies only if the update creates the key. */
-export type UpdateRequest = DeleteRequest &
-  Pick<PutRequest, 'ttlMs' | 'expiresAtMs'> &
-  Pick<UpdateOptions, 'add' | 'set' | 'remove'>
+export type UpdateRequest = DeleteRequest & Expiry & Pick<UpdateOptions, 'add' | 'set' | 'remove'>
 
 export interface ExecuteRequest extends KeyRequest, Pick<DeleteRequest, 'idempotencyKey'> {
   /** An `append` may limit the length further than the service does. The bucket's default TTL does not apply. */
@@ -201,12 +182,22 @@ export interface TransactRequest
   readonly commitMs?: number
 }
 
-export interface ListRequest
-  extends BucketRequest, Pick<ListOptions, 'forDeletion' | 'lines' | 'resizeRoom' | 'wantsValues'> {
-  /** See `ListOptions`. Below `LIST_OFFSETS`. */
-  readonly fromOffset?: number | undefined
-  /** See `ListOptions`. */
-  readonly mayCount?: boolean | undefined
+/** The options that a listing hands down, unless they are undefined or false. */
+export const LISTING_OPTIONS = [
+  'r',
+  'expectConflict',
+  'fromOffset',
+  'mayCount',
+  'cursorPerKey',
+  'wantsValues',
+  'salvage',
+  'forDeletion',
+  'resizeRoom',
+  'lines',
+] as const
+
+/** `fromOffset` must be below `LIST_OFFSETS`. */
+export interface ListRequest extends BucketRequest, HandedDown<ListOptions, (typeof LISTING_OPTIONS)[number]> {
   readonly trace?: string | null | undefined
   readonly prefix?: string | undefined
   /** Undefined means hash order, or `asc` if there is a `start` or an `end`. */
@@ -217,12 +208,8 @@ export interface ListRequest
   readonly limit?: number | undefined
   /** From the previous page. Undefined or empty starts at the beginning. */
   readonly cursor?: string | undefined
-  /** Whether the page has a cursor for each key, so that the caller can end it early. */
-  readonly cursorPerKey?: boolean | undefined
-  readonly salvage?: boolean | undefined
   /** The id of a snapshot, as of which the bucket is listed. */
   readonly snapshot?: string | undefined
-  readonly r?: Level | undefined
   readonly timeoutMs?: number | undefined
 }
 
@@ -346,3 +333,23 @@ export interface ChangesPage {
 
 export type ChangesFailure = Exclude<Awaited<ReturnType<NodeApi['changes']>>, { readonly type: 'changes' }>
 export type ChangesResult = ChangesPage | ChangesFailure | Rejected
+
+interface Signatures {
+  get: [KeyRequest, GetResult]
+  put: [PutRequest, PutResult]
+  delete: [DeleteRequest, DeleteResult]
+  touch: [TouchRequest, TouchResult]
+  increment: [IncrementRequest, IncrementResult]
+  update: [UpdateRequest, UpdateResult]
+  /** Several steps on one key of an atomic bucket, as one linearizable write. */
+  execute: [ExecuteRequest, ExecuteResult]
+  /** Operations on several keys of an atomic bucket. */
+  transact: [TransactRequest, TransactResult]
+  /** One attempt; see `KvService.leaseRead`. */
+  leaseRead: [LeaseReadRequest, LeaseReadResult]
+  renewLease: [RenewRequest, RenewResult]
+  list: [ListRequest, ListResult]
+}
+
+export type RequestOf<M extends Method> = Signatures[M][0]
+export type ResultOf<M extends Method> = Signatures[M][1]

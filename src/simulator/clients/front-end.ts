@@ -16,8 +16,7 @@ import type { Clock } from '../../support/ports/clock.ts'
 import { ANONYMOUS } from '../../server/service/access-control.ts'
 import { Admission, type Pools } from '../../server/service/admission.ts'
 import { KvService, type ServiceDeps } from '../../server/service/kv-service.ts'
-import type { ResultOf } from '../../server/service/methods.ts'
-import type { WatchedState, Rejected } from '../../server/service/requests.ts'
+import type { Rejected, ResultOf, WatchedState } from '../../server/service/requests.ts'
 
 /** The length of a turn of the event loop, for operations that admission control holds back. */
 const TURN_MS = 0.05

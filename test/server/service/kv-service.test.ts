@@ -44,7 +44,7 @@ test('the token of a read supersedes the siblings that it saw', async () => {
 })
 
 test('undefined options stay absent, and the defaults are filled in', async () => {
-  await service.call('get', { ...KEY, r: undefined, sloppy: undefined, explain: false })
+  await service.call('get', { ...KEY, r: undefined, sloppy: undefined, explain: undefined })
   await service.call('list', { principal: ANONYMOUS, bucket: 'b', cursor: '' })
   expect(node.asked).toStrictEqual([
     { bucket: 'b', prefix: '', limit: 100, cursor: null, timeoutMs: 5000 },

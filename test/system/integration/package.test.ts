@@ -400,6 +400,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
       'clients/client',
       'core/membership',
       'support/duration.ts',
+      'support/key-options.ts',
       'support/message-pack.ts',
       'support/narrowed-context.ts',
       'support/silence.ts',

@@ -64,7 +64,7 @@ async function runFunctions(
   const tooLate = nextTurn().then(() => null)
   const endsAt = clock.now() + GROUP_MS_MAX
   let found = stored
-  let options: string | undefined
+  let options: string | null = null
   for (const job of jobs) {
     if (job.call.stopped !== null) continue
     const compute = job.combinable?.compute

@@ -9,6 +9,7 @@
 //
 // Invariant: the calls of a combined write are sent on their own only if no copy of that write can be applied.
 
+import { sharingKeyOf } from '../../../support/key-options.ts'
 import { narrowedContexts, SPARED_NAMES_MAX } from '../../../support/narrowed-context.ts'
 import { type ElementChange, joinedChange, namesIn, updateContent } from '../values/data-types.ts'
 import { isConflict, QuorateError } from '../errors/errors.ts'
@@ -176,6 +177,7 @@ export function partsOf(jobs: Iterable<QueuedJob>, take: (operation: Operation, 
     const operation = job.combinable?.operation
     if (operation === undefined || expiresSoon(operation)) break
     const options = optionsOf(operation)
+    if (options === null) break
     firstOptions ??= options
     if (options !== firstOptions || areDeadlinesApart(parts[0]?.job.call ?? job.call, job.call)) break
     if (parts.length === COMBINED_WRITES_MAX || !take(operation, job)) break
@@ -192,11 +194,15 @@ function expiresSoon({ ttlMs, expiresAtMs = Infinity }: Operation): boolean {
   return (ttlMs ?? expiresAtMs - Date.now()) < TTL_MS_MIN
 }
 
-/** A write's options as text, without its operand. A node accepts or refuses equal options alike. */
-export function optionsOf(operation: Operation): string {
-  const { op, r, w, sloppy, expectConflict, ttlMs, expiresAtMs, isExpiryKept, content } = operation
+/**
+ * A write's options as text, without its operand. A node accepts or refuses equal options alike. Null if the write may
+ * not be combined.
+ */
+export function optionsOf(operation: Operation): string | null {
+  const { op, ttlMs, expiresAtMs, isExpiryKept, content } = operation
+  const key = sharingKeyOf(operation)
   const labels = content && JSON.stringify([content.contentType, content.contentEncoding, content.meta])
-  return `${op} ${r} ${w} ${sloppy} ${expectConflict} ${ttlMs} ${expiresAtMs} ${isExpiryKept} ${labels}`
+  return key === null ? null : `${op}${key} ${ttlMs} ${expiresAtMs} ${isExpiryKept} ${labels}`
 }
 
 /** Builds the combined write from the last part's operation. */

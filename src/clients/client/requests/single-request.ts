@@ -1,6 +1,7 @@
 // Carries out one operation as an HTTP request of its own.
 
 import { isUint8Array } from 'node:util/types'
+import { givenIn, KEY_OPTIONS, type OptionRow, type OptionValues } from '../../../support/key-options.ts'
 import { integerOf } from '../values/data-types.ts'
 import type { Channel } from './channel.ts'
 import {
@@ -147,26 +148,12 @@ function leaseOf(response: HttpResponse): LeaseResult {
 }
 
 function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): Record<string, string> {
-  const { context, r, w, sloppy, content, idempotencyKey, ifMatch, ifNoneMatch } = operation
-  const headers: Record<string, string> = { 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)) }
-  if (context !== undefined) headers['quorate-context'] = context
-  if (r !== undefined) headers['quorate-r'] = String(r)
-  if (w !== undefined) headers['quorate-w'] = String(w)
-  if (sloppy !== undefined) headers['quorate-sloppy'] = sloppy ? '?1' : '?0'
-  if (operation.expectConflict !== undefined) headers['quorate-expect-conflict'] = operation.expectConflict
-  const ttlMs = ttlMsOf(operation, endpoint)
-  if (ttlMs !== undefined) headers['quorate-ttl'] = ttlMs === null ? 'none' : String(ttlMs / 1000)
-  if (idempotencyKey !== undefined) headers['idempotency-key'] = `"${idempotencyKey.replace(/["\\]/g, '\\$&')}"`
-  if (operation.retryAgeMs !== undefined) headers['quorate-retry-age'] = String(operation.retryAgeMs)
-  if (operation.hedgeGeneration !== undefined) headers['quorate-hedge-generation'] = String(operation.hedgeGeneration)
-  if (operation.fence !== undefined) headers['quorate-fence'] = operation.fence
-  if (ifMatch !== undefined) headers['if-match'] = ifMatch === '*' ? '*' : `"${ifMatch}"`
-  if (ifNoneMatch !== undefined) headers['if-none-match'] = ifNoneMatch
-  if (operation.leaseToken !== undefined) headers['quorate-lease-token'] = operation.leaseToken
-  if (operation.leaseMs !== undefined) {
-    headers['quorate-lease'] = `${operation.leaseMs}ms`
-    headers['quorate-timeout'] = String(Math.min(LEASE_WAIT_MS, Math.ceil(timeoutMs / 2)))
-  }
+  const { content, leaseMs } = operation
+  const nodeMs = leaseMs === undefined ? nodeTimeoutMs(timeoutMs) : Math.min(LEASE_WAIT_MS, Math.ceil(timeoutMs / 2))
+  const headers: Record<string, string> = { [KEY_OPTIONS.timeoutMs.header]: String(nodeMs) }
+  const options = withTtl(operation, endpoint)
+  for (const { name, header, kind } of givenIn(options))
+    if (header !== undefined) headers[header] = headerText(kind, options[name])
   if (content === undefined) return headers
   const encode = operation.isCopy ? String : encodeHeader
   headers['content-type'] = encode(content.contentType)
@@ -175,11 +162,20 @@ function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): 
   return headers
 }
 
-/** The operation's expiry as a TTL, because a node of the last release would ignore `Quorate-Expires`. */
-function ttlMsOf({ ttlMs, expiresAtMs, isExpiryKept }: Operation, endpoint: Channel): number | null | undefined {
-  if (expiresAtMs === undefined) return ttlMs
-  const nowMs = isExpiryKept === true ? endpoint.clock.after(0) : Date.now()
-  return Math.max(1, expiresAtMs - nowMs)
+function headerText(kind: OptionRow['kind'], value: unknown): string {
+  const text = String(value)
+  if (kind === 'flag') return value ? '?1' : '?0'
+  if (kind === 'ttl') return value === null ? 'none' : String(Number(value) / 1000)
+  if (kind === 'milliseconds') return `${text}ms`
+  if (kind === 'quoted') return `"${text.replace(/["\\]/g, '\\$&')}"`
+  return kind === 'etag' && text !== '*' ? `"${text}"` : text
+}
+
+/** Turns the operation's expiry into a TTL, because a node of the last release would ignore `Quorate-Expires`. */
+export function withTtl(operation: Operation, endpoint: Channel): OptionValues {
+  if (operation.expiresAtMs === undefined) return operation
+  const nowMs = operation.isExpiryKept === true ? endpoint.clock.after(0) : Date.now()
+  return { ...operation, ttlMs: Math.max(1, operation.expiresAtMs - nowMs), expiresAtMs: undefined }
 }
 
 export function unquoted(etag: unknown): string | null {

@@ -1,5 +1,6 @@
 // Reads and writes one key, and reports each request with its receipt. A read fetches only the start of a large value.
 
+import { KEY_OPTIONS } from '../../../support/key-options.ts'
 import { ApiError, type Options, segment, send, successful } from './http.ts'
 import { noteDot } from './dots.ts'
 import { type Exchange, exchangeOf } from './receipt.ts'
@@ -82,7 +83,7 @@ export class KeyApi {
 
   /** `isWhole` is for counters, sets and maps, whose size is bounded. */
   async read(r: string, isWhole: boolean, signal: AbortSignal): Promise<KeyState> {
-    const level = r === '' ? {} : { 'quorate-r': r }
+    const level = r === '' ? {} : { [KEY_OPTIONS.r.header]: r }
     const range = isWhole ? {} : { range: `bytes=0-${WHOLE_BYTES_MAX - 1}` }
     const get = (headers: Record<string, string>): Promise<Response> =>
       send(`${this.#path}?explain=1`, { headers, signal })
@@ -155,7 +156,7 @@ export class KeyApi {
   write(write: Write, mode: Mode): Promise<void> {
     const { method, action = '', body } = write
     return this.#retries.attempt(write, async (identity) => {
-      const headers = { ...write.headers, ...identity, 'quorate-expect-conflict': mode }
+      const headers = { ...write.headers, ...identity, [KEY_OPTIONS.expectConflict.header]: mode }
       const options = { method, headers, ...(body && { body }), ...(method === 'PUT' && { timeoutMs: 120_000 }) }
       const response = await send(`${this.#path}${action}?explain=1`, options)
       this.#onExchange(exchangeOf(method, response.status, response.headers))

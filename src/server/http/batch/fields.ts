@@ -5,6 +5,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Content } from '../../../core/causality/version.ts'
 import { COMBINED_WRITES_MAX } from '../../../core/combined-writes.ts'
+import { OPTION_ROWS } from '../../../support/key-options.ts'
 import { checkNames } from '../../service/checks.ts'
 import { KEY_BYTES_MAX } from '../../service/limits.ts'
 import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
@@ -14,7 +15,7 @@ import { DELETES_WHOLE_KEY } from '../guards/narrowing.ts'
 import { keyPath } from '../requests/key-target.ts'
 import { BATCH_TAGS_CHARS_MAX, type HttpLimits } from '../limits.ts'
 import { DATE_TIME } from '../option-values.ts'
-import { type Option, OPTIONS } from '../options.ts'
+import { HANDED_DOWN, type Option, OPTIONS } from '../options.ts'
 import { Refusal } from '../errors/problems.ts'
 import { type Expiry, readPrecondition } from '../requests/request-headers.ts'
 import { OPERATION_FIELDS } from '../openapi/schemas.ts'
@@ -24,6 +25,8 @@ import { badField, type Fields, isExactNumber, isFields } from '../requests/body
 /** The defaults for each operation, from the batch's headers and query parameters. */
 export interface Defaults {
   readonly request: Omit<KeyRequest, 'bucket' | 'key'>
+  /** The names of the options in `HANDED_DOWN` that `request` has. */
+  readonly handedDown: readonly string[]
   readonly expiry: Expiry
   readonly idempotencyKey: string | undefined
   /** Whether `idempotencyKey` came under its other name, which a write with a lease token ignores. */
@@ -77,13 +80,14 @@ export function readField<T>({ field = '', type }: Option<T>, value: unknown): T
 /** Mutable, so that an operation can add its own fields without copying the request. */
 export type ParsedRequest = { -readonly [K in keyof Omit<PutRequest, 'content'>]: PutRequest[K] }
 
-export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedRequest {
+export function readKeyRequest(fields: Fields, { request, handedDown }: Defaults): ParsedRequest {
   const bucket = text('bucket', fields['bucket'])
   const key = text('key', fields['key'])
   // The service checks every name, but a batch must not hold and hash megabytes of them until then.
   const rejection = Math.max(bucket.length, key.length) > KEY_BYTES_MAX ? checkNames(bucket, key) : null
   if (rejection !== null) throw refusalOfRejected(rejection)
-  return {
+  // Not a spread, because adding a write's properties to such a copy is slow.
+  const parsed: ParsedRequest = {
     principal: request.principal,
     bucket,
     key,
@@ -93,13 +97,15 @@ export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedReq
     deadlineMs: request.deadlineMs,
     trace: request.trace,
     relaxesLimits: request.relaxesLimits,
-    r: readField(OPTIONS.r, fields['r']) ?? request.r,
-    w: readField(OPTIONS.w, fields['w']) ?? request.w,
-    sloppy: readField(OPTIONS.sloppy, fields['sloppy']) ?? request.sloppy,
-    explain: readField(OPTIONS.explain, fields['explain']) ?? request.explain,
-    expectConflict: readField(OPTIONS.expectConflict, fields['expectConflict']) ?? request.expectConflict,
     context: optionalToken('context', fields['context']) ?? request.context,
   }
+  for (const name of handedDown) Reflect.set(parsed, name, Reflect.get(request, name))
+  for (const name in fields) {
+    const option = HANDED_DOWN.get(name)
+    const value = option && readField(option, fields[name])
+    if (value !== undefined) Reflect.set(parsed, name, value)
+  }
+  return parsed
 }
 
 /** `ifMatch` and `ifNoneMatch` as headers. An operation that has either does not inherit the other. */
@@ -150,8 +156,8 @@ export function readWrite(fields: Fields, defaults: Defaults, conditions: Incomi
 }
 
 const DELETE_FIELD_NAMES: ReadonlySet<string> = new Set([
-  ...['op', 'bucket', 'key', 'combines'],
-  ...Object.values(OPTIONS).flatMap(({ field, operations }) => (field && operations.includes('delete') ? field : [])),
+  ...['op', 'bucket', 'key'],
+  ...OPTION_ROWS.flatMap(({ field, operations }) => (field && operations.includes('delete') ? field : [])),
 ])
 
 /** Refuses the fields of other operations, because one such as `remove` asks for less than the whole key. */

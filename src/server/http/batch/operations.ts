@@ -2,8 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { KvService } from '../../service/kv-service.ts'
-import type { RequestOf, ResultOf } from '../../service/methods.ts'
-import type { KeyRequest, GetResult } from '../../service/requests.ts'
+import type { GetResult, KeyRequest, RequestOf, ResultOf } from '../../service/requests.ts'
 import { readAmount } from '../requests/increment.ts'
 import { adviceOnQuorums, nearMissOf } from '../errors/misspellings.ts'
 import { OPTIONS } from '../options.ts'

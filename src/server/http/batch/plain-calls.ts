@@ -6,13 +6,15 @@
 // Invariant: a plain operation has the result that it would have had in a call of its own.
 
 import type { KvService } from '../../service/kv-service.ts'
-import type { RequestOf, ResultOf } from '../../service/methods.ts'
+import type { RequestOf, ResultOf } from '../../service/requests.ts'
 import type { ParsedRequest } from './fields.ts'
 
 type Method = 'get' | 'put' | 'delete' | 'touch' | 'increment'
 
 interface Group {
   readonly requests: [ParsedRequest, ...ParsedRequest[]]
+  /** How many properties each of them has. */
+  readonly propertyCount: number
   readonly results: Pick<PromiseWithResolvers<never>, 'resolve' | 'reject'>[]
 }
 
@@ -30,12 +32,16 @@ export class PlainCalls {
     if ((method !== 'get' && method !== 'put') || !isPlain(request)) return this.#service.call(method, request)
     return new Promise((resolve, reject) => {
       const open = this.#open.get(method)
-      if (open !== undefined && differOnlyAsItems(open.requests[0], request)) {
+      if (open !== undefined && differOnlyAsItems(open, request)) {
         open.requests.push(request)
         open.results.push({ resolve, reject })
         return
       }
-      const group: Group = { requests: [request], results: [{ resolve, reject }] }
+      const group: Group = {
+        requests: [request],
+        propertyCount: Object.keys(request).length,
+        results: [{ resolve, reject }],
+      }
       this.#open.set(method, group)
       void Promise.resolve().then(() => this.#start(method, group))
     })
@@ -60,11 +66,15 @@ function isPlain({ context, precondition, idempotencyKey, leaseToken, contentEnc
   return !isForOneKey && (context === undefined || context === 'latest')
 }
 
-/** Both requests come from one parser, so they have the same fields. */
-function differOnlyAsItems(first: ParsedRequest, other: ParsedRequest): boolean {
+/** A request has no property for an option that is handed down and absent, so the count finds one that `other` lacks. */
+function differOnlyAsItems({ requests: [first], propertyCount }: Group, other: ParsedRequest): boolean {
+  let count = 0
   let name: keyof ParsedRequest
-  for (name in other) if (other[name] !== first[name] && !ITEM_FIELDS.has(name)) return false
-  return true
+  for (name in other) {
+    if (other[name] !== first[name] && !ITEM_FIELDS.has(name)) return false
+    count++
+  }
+  return count === propertyCount
 }
 
 const ITEM_FIELDS: ReadonlySet<string> = new Set(['key', 'content', 'ttlMs'])

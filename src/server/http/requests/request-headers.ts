@@ -4,7 +4,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyRequest } from 'fastify'
 import type { Precondition } from '../../../dynamo/coordinator/operations.ts'
-import type { Level } from '../../../core/membership/bucket-settings.ts'
 import { TTL_SECONDS_MAX } from '../../service/limits.ts'
 import type { FeedRequest, KeyRequest, PutRequest } from '../../service/requests.ts'
 import { isShard, SHARD_WANTED } from '../../service/watchers.ts'
@@ -12,8 +11,8 @@ import { traceOf } from '../../../support/telemetry/trace-context.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from '../entity-tags.ts'
 import { arrivedBeforeDrain, callerOf } from '../connections/incoming-request.ts'
 import { WAIT_MS_MAX } from '../limits.ts'
-import { BOOLEAN, parseDurationMs } from '../option-values.ts'
-import { type Option, OPTIONS } from '../options.ts'
+import { BOOLEAN, LEVEL, parseDurationMs } from '../option-values.ts'
+import { HANDED_DOWN, type Option, OPTIONS } from '../options.ts'
 import { Refusal } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
 
@@ -55,7 +54,7 @@ export function readOption<T>(
   throw new Refusal('bad-query', detail, { fields: { parameter } })
 }
 
-export function readLevel(option: Option<Level>, headers: IncomingHttpHeaders, query?: OptionQuery): Level | undefined {
+export function readLevel<T>(option: Option<T>, headers: IncomingHttpHeaders, query?: OptionQuery): T | undefined {
   const level = readOption(option, headers, query)
   if (typeof level === 'number' && level < 1)
     throw new Refusal('bad-quorum', `${option.parameter} must be at least 1 replica (got ${level})`)
@@ -64,24 +63,26 @@ export function readLevel(option: Option<Level>, headers: IncomingHttpHeaders, q
 
 type OptionSource = FastifyRequest<{ Querystring: OptionQuery }>
 
-/** Reads what every operation on a key has in common. A batch uses it for its defaults. */
-export function readCommonOptions({ principal, raw, query }: OptionSource): Omit<KeyRequest, 'bucket' | 'key'> {
+/** Reads what every operation on a key has in common. A batch uses it, without names, for its defaults. */
+export function readCommonOptions({ principal, raw, query }: OptionSource, bucket = '', key = ''): KeyRequest {
   const { headers } = raw
-  return {
+  const request: KeyRequest = {
     principal,
+    bucket,
+    key,
     caller: callerOf(raw),
     arrivedBeforeDrain: arrivedBeforeDrain(raw),
     timeoutMs: readOption(OPTIONS.timeout, headers, query),
     deadlineMs: readOption(OPTIONS.deadline, headers),
     trace: readTrace(headers),
-    r: readLevel(OPTIONS.r, headers, query),
-    w: readLevel(OPTIONS.w, headers, query),
-    sloppy: readOption(OPTIONS.sloppy, headers, query),
-    explain: readOption(OPTIONS.explain, headers, query) ?? false,
     relaxesLimits: readOption(OPTIONS.relaxLimits, headers, query) ?? false,
-    expectConflict: readOption(OPTIONS.expectConflict, headers),
     context: readOption(OPTIONS.context, headers),
   }
+  for (const [name, option] of HANDED_DOWN) {
+    const value = option.type === LEVEL ? readLevel(option, headers, query) : readOption(option, headers, query)
+    if (value !== undefined) Reflect.set(request, name, value)
+  }
+  return request
 }
 
 /** At most one field is defined. With neither, the bucket's default applies. */

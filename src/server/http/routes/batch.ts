@@ -24,7 +24,7 @@ import { bodyBudgetExhausted, throwIfRejected } from '../errors/failures.ts'
 import { arrivedBeforeDrain, callerOf } from '../connections/incoming-request.ts'
 import { sendKeyResponse } from '../responses/key-responses.ts'
 import { hasRenamedKey } from '../requests/idempotency-alias.ts'
-import { OPTIONS } from '../options.ts'
+import { HANDED_DOWN, OPTIONS } from '../options.ts'
 import { type Problem, Refusal } from '../errors/problems.ts'
 import { deleteQueryCheck } from '../guards/narrowing.ts'
 import { refuseOtherN } from '../guards/replication-factor.ts'
@@ -250,8 +250,10 @@ export function takeDecoded(request: FastifyRequest, format: Format): unknown {
 export function readDefaults(request: FastifyRequest<BatchRoute>, limits: Defaults['limits']): Defaults {
   const { query } = request
   const { headers } = request.raw
+  const common = readCommonOptions(request)
   return {
-    request: readCommonOptions(request),
+    request: common,
+    handedDown: Object.keys(common).filter((name) => HANDED_DOWN.has(name)),
     expiry: readExpiry(request),
     idempotencyKey: readOption(OPTIONS.idempotencyKey, headers),
     isKeyRenamed: hasRenamedKey(headers),

@@ -227,8 +227,7 @@ function isRejected(outcome: { readonly type: string }): outcome is Rejected {
 type ParsedRequest = { -readonly [K in keyof PutRequest]?: PutRequest[K] } & KeyRequest
 
 function parseKeyRequest(request: HttpKeyRequest): ParsedRequest {
-  const { bucket, key } = request.params
-  return Object.assign(readCommonOptions(request), { bucket, key })
+  return readCommonOptions(request, request.params.bucket, request.params.key)
 }
 
 function parseGet(request: HttpKeyRequest, reply: FastifyReply): KeyRequest | LeaseReadRequest {

@@ -7,7 +7,7 @@ import { print, printJson, printStatus, type CommandIo } from '../terminal/comma
 import { credentialsOf } from '../connection/credentials.ts'
 import { printTable } from '../terminal/display.ts'
 import { level, R_HELP, W_HELP } from '../arguments/flag-values.ts'
-import { keyHeaders, type KeyFlags } from '../keys/key-command.ts'
+import { type KeyFlags, keyOptions } from '../keys/key-command.ts'
 import type { Load, LoadShape } from './load.ts'
 import type { LoadResult } from './load-generator.ts'
 import type { NodeClient } from '../connection/node-client.ts'
@@ -83,7 +83,7 @@ async function measureMix(flags: LoadFlags, io: CommandIo): Promise<Failures> {
   const nodes = urls.map((origin) => new NodeClient(origin, credentials))
   const shape = shapeOf(flags, Math.max(flags.concurrency, nodes.length))
   const readFraction = flags.reads ?? READ_FRACTION_DEFAULT
-  const load = new LoadGenerator(nodes, { ...shape, readFraction, headers: keyHeaders(flags) })
+  const load = new LoadGenerator(nodes, { ...shape, readFraction, headers: keyOptions(flags).headers })
   if (!flags.quiet) printStatus(io, `writing ${counted(shape.keys, 'key')}, then measuring for ${flags.duration} s`)
   const result = await runPhases(load, nodes, flags, io)
   const { durationMs: _, ...facts } = shape

@@ -10,7 +10,7 @@ import { jsonObject } from '../../command/json-object.ts'
 import { counted, quote } from '../../command/text.ts'
 import { printJson, printLabelled, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
 import { context, entityTag } from '../arguments/flag-values.ts'
-import { addKeyFlags, askKey, type KeyFlags, keyHeaders } from '../keys/key-command.ts'
+import { addKeyFlags, askKey, type KeyFlags, keyOptions } from '../keys/key-command.ts'
 import { answerFacts, printAnswer } from '../keys/key-report.ts'
 import { withNode } from '../connection/node-command.ts'
 import type { PrefixFlags } from '../keys/prefix-deletion.ts'
@@ -78,7 +78,7 @@ async function deleteSeveral(bucket: string, keys: readonly string[], flags: Key
     const rejection = checkNames(bucket, key)
     if (rejection !== null) throw new UsageError(`${rejection.detail}; nothing was deleted`)
   }
-  const options = { query: { explain: explain ? '1' : undefined }, headers: keyHeaders(flags) }
+  const options = keyOptions(flags)
   const results: object[] = []
   let deleted = 0
   await withNode(flags, io, async (node) => {

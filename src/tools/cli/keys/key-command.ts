@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { kvPath } from '../../../clients/client/transport/http.ts'
+import { OPTION_ROWS } from '../../../support/key-options.ts'
 import { type Answer, expectSuccess } from '../../command/answers.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
 import { level, R_HELP, timeout, W_HELP } from '../arguments/flag-values.ts'
@@ -9,6 +10,7 @@ import { printAnswer } from './key-report.ts'
 import type { AskOptions } from '../connection/node-client.ts'
 import { addNodeFlags, type NodeFlags, withNode } from '../connection/node-command.ts'
 
+/** The flags that the commands read. Any flag that is named like a field in `support/key-options.ts` is also sent. */
 export interface KeyFlags extends NodeFlags {
   readonly r?: string | number
   readonly w?: string | number
@@ -17,8 +19,6 @@ export interface KeyFlags extends NodeFlags {
   readonly explain?: boolean
   readonly context?: string
   readonly quiet?: boolean
-  readonly ttl?: string
-  readonly idempotencyKey?: string
   readonly ifMatch?: string
 }
 
@@ -41,18 +41,18 @@ export function addKeyFlags(command: Command, keyArgument = '<key>'): Command {
     .option('-q, --quiet', 'do not print the version, context and receipt to stderr')
 }
 
-/** The request headers for the options. Their values are structured fields (RFC 9651). */
-export function keyHeaders(flags: KeyFlags): Record<string, string | undefined> {
-  return {
-    'quorate-r': flags.r?.toString(),
-    'quorate-w': flags.w?.toString(),
-    'quorate-sloppy': flags.sloppy === undefined ? undefined : flags.sloppy ? '?1' : '?0',
-    'quorate-timeout': flags.timeout?.toString(),
-    'quorate-context': flags.context,
-    'quorate-ttl': flags.ttl,
-    'idempotency-key': flags.idempotencyKey,
-    'if-match': flags.ifMatch,
+/** The headers and query parameters for the flags. A header's value is a structured field (RFC 9651). */
+export function keyOptions(flags: KeyFlags): Record<'headers' | 'query', Record<string, string>> {
+  const headers: Record<string, string> = {}
+  const query: Record<string, string> = {}
+  for (const { header, parameter, field = '' } of OPTION_ROWS) {
+    const value = Reflect.get(flags, field) as string | number | boolean | undefined
+    if (value === undefined) continue
+    const isSwitch = typeof value === 'boolean'
+    if (header !== undefined) headers[header] = isSwitch ? `?${Number(value)}` : String(value)
+    else if (parameter !== undefined && value !== false) query[parameter] = isSwitch ? '1' : String(value)
   }
+  return { headers, query }
 }
 
 /** Sends the request, and throws unless it succeeds. Prints the response's metadata for a write or a failed read. */
@@ -64,8 +64,8 @@ export async function askKey(
   const flags = command.optsWithGlobals<KeyFlags>()
   const { json = false, explain = false } = flags
   const [bucket = '', key = ''] = command.args
-  const query = { explain: explain ? '1' : undefined, ...request.query }
-  const options = { ...request, query, headers: { ...keyHeaders(flags), ...request.headers } }
+  const { headers, query } = keyOptions(flags)
+  const options = { ...request, query: { ...query, ...request.query }, headers: { ...headers, ...request.headers } }
   const answer = await withNode(flags, io, (node) => node.ask(method, kvPath(bucket, key) + action, options))
   const hasFailed = answer.status >= 400
   // JSON output includes the metadata only on success, so with `--explain` a failed write prints it to stderr.
