@@ -105,7 +105,7 @@ test('a pipe outlives a holder with live data, and the next backup takes a snaps
       await cluster.node(2).kill()
     },
   )
-  expect(piped).toMatchObject({ status: 0, stderr: saying('continues with live data') })
+  expect(piped).toMatchObject({ status: 4, stderr: saying('continues with live data') })
   expectTotal(piped.stdout)
   expect(String(piped.stdout).match(/"snapshot":false/g)).toHaveLength(1)
 
