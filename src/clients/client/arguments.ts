@@ -2,11 +2,11 @@
 
 import { inspect } from 'node:util'
 import { durationMsOf } from '../../support/duration.ts'
-import { HANDED_DOWN_ROWS, type OperationName } from '../../support/key-options.ts'
+import { HANDED_DOWN_ROWS, type OperationName, type OptionValues } from '../../support/key-options.ts'
 import type { KnownErrorCode } from './errors/error-codes.ts'
 import { InvalidRequestError } from './errors/errors.ts'
 import { prefixOf } from './transport/http.ts'
-import type { CallOptions, ClientOptions, Duration } from './api/types.ts'
+import type { ClientOptions, Duration } from './api/types.ts'
 
 export const CLIENT_OPTIONS: readonly string[] = [
   'token',
@@ -83,16 +83,19 @@ export function callOptionsOf(op: OperationName): string[] {
 }
 
 /** Checks the options that calls pass on unchanged, and adds to `operation` those that apply to it. */
-export function checkCallOptions(options: CallOptions, operation?: { readonly op: OperationName }): void {
+export function checkCallOptions(
+  options: OptionValues,
+  operation?: OptionValues & { readonly op: OperationName },
+): void {
   for (const { name, kind, operations } of CALL_OPTIONS) {
-    const value: unknown = Reflect.get(options, name)
+    const value = options[name]
     if (value === undefined) continue
     if (kind === 'level') checkLevel(name, value)
     else if (kind === 'flag') checkFlag(name, value)
     else if (typeof value !== 'number') checkHeaderText(name, value)
     // A read ignores `w`, which would only keep it from sharing a request.
     if (operation === undefined || (operation.op === 'get' && name === 'w')) continue
-    if (operations.includes(operation.op)) Reflect.set(operation, name, value)
+    if (operations.includes(operation.op)) operation[name] = value
   }
 }
 

@@ -4,7 +4,7 @@
 import { contextOf } from '../../dynamo/coordinator/answers.ts'
 import type { Found, GetOptions, NotFound } from '../../dynamo/coordinator/operations.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
-import { HANDED_DOWN_ROWS, type HandedDownName, sharingKeyOf } from '../../support/key-options.ts'
+import { HANDED_DOWN_ROWS, type HandedDownName, type OptionValues, sharingKeyOf } from '../../support/key-options.ts'
 
 export type Answer = Found | NotFound
 
@@ -39,8 +39,8 @@ export function levelOf(options: GetOptions): string | null {
 }
 
 /** A read with `explain` reports what the replicas answered. */
-export function bypassesLocalCache(options: Omit<GetOptions, 'key'>): boolean {
-  return options.explain || options.isFresh || NOT_CACHED.some(({ name }) => Reflect.get(options, name) !== undefined)
+export function bypassesLocalCache(options: Omit<GetOptions, 'key'> & OptionValues): boolean {
+  return options.explain || options.isFresh || NOT_CACHED.some(({ name }) => options[name] !== undefined)
 }
 
 /** Returns the answer with the caller's context joined in, or null if the answer does not include that context. */

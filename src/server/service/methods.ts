@@ -26,7 +26,7 @@ import { type CausalContext, EMPTY_CONTEXT, openContext, sealContext } from '../
 import { openLease, sealLease } from '../../core/causality/lease-token.ts'
 import { asWritten } from '../../core/causality/touch.ts'
 import { parseFence } from '../../core/fence.ts'
-import { HANDED_DOWN_ROWS, type OperationName } from '../../support/key-options.ts'
+import { HANDED_DOWN_ROWS, type OperationName, type OptionValues } from '../../support/key-options.ts'
 import { readNarrowed } from '../../support/narrowed-context.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from './access-control.ts'
@@ -394,8 +394,11 @@ function prepare(
   const { timeoutMs = OPERATION_TIMEOUT_MS } = request
   options.timeoutMs = timeoutMs
   options.trace = request.trace ?? null
-  for (const { name, operations } of HANDED_DOWN_ROWS)
-    if (request[name] !== undefined && operations.includes(operation)) Reflect.set(options, name, request[name])
+  const values: OptionValues = options
+  for (const { name, operations } of HANDED_DOWN_ROWS) {
+    const value = request[name]
+    if (value !== undefined && operations.includes(operation)) values[name] = value
+  }
   if (request.ignoresContext === true) options.ignoresContext = true
   if (request.relaxesLimits === true) options.relaxesLimits = true
   return (

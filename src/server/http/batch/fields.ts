@@ -5,7 +5,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Content } from '../../../core/causality/version.ts'
 import { COMBINED_WRITES_MAX } from '../../../core/combined-writes.ts'
-import { OPTION_ROWS } from '../../../support/key-options.ts'
+import { type HandedDownName, OPTION_ROWS } from '../../../support/key-options.ts'
 import { checkNames } from '../../service/checks.ts'
 import { KEY_BYTES_MAX } from '../../service/limits.ts'
 import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
@@ -25,8 +25,8 @@ import { badField, type Fields, isExactNumber, isFields } from '../requests/body
 /** The defaults for each operation, from the batch's headers and query parameters. */
 export interface Defaults {
   readonly request: Omit<KeyRequest, 'bucket' | 'key'>
-  /** The names of the options in `HANDED_DOWN` that `request` has. */
-  readonly handedDown: readonly string[]
+  /** Those of the options that are handed down which `request` has. */
+  readonly handedDown: readonly HandedDownName[]
   readonly expiry: Expiry
   readonly idempotencyKey: string | undefined
   /** Whether `idempotencyKey` came under its other name, which a write with a lease token ignores. */
@@ -99,11 +99,12 @@ export function readKeyRequest(fields: Fields, { request, handedDown }: Defaults
     relaxesLimits: request.relaxesLimits,
     context: optionalToken('context', fields['context']) ?? request.context,
   }
-  for (const name of handedDown) Reflect.set(parsed, name, Reflect.get(request, name))
+  const values: Record<string, unknown> = parsed
+  for (const name of handedDown) values[name] = request[name]
   for (const name in fields) {
     const option = HANDED_DOWN.get(name)
     const value = option && readField(option, fields[name])
-    if (value !== undefined) Reflect.set(parsed, name, value)
+    if (value !== undefined) values[name] = value
   }
   return parsed
 }

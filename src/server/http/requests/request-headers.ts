@@ -66,7 +66,7 @@ type OptionSource = FastifyRequest<{ Querystring: OptionQuery }>
 /** Reads what every operation on a key has in common. A batch uses it, without names, for its defaults. */
 export function readCommonOptions({ principal, raw, query }: OptionSource, bucket = '', key = ''): KeyRequest {
   const { headers } = raw
-  const request: KeyRequest = {
+  const request: KeyRequest & Record<string, unknown> = {
     principal,
     bucket,
     key,
@@ -80,7 +80,7 @@ export function readCommonOptions({ principal, raw, query }: OptionSource, bucke
   }
   for (const [name, option] of HANDED_DOWN) {
     const value = option.type === LEVEL ? readLevel(option, headers, query) : readOption(option, headers, query)
-    if (value !== undefined) Reflect.set(request, name, value)
+    if (value !== undefined) request[name] = value
   }
   return request
 }

@@ -3,6 +3,7 @@
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { noteDeletes, noteForAudit } from '../audit.ts'
+import { HANDED_DOWN_ROWS } from '../../../support/key-options.ts'
 import type { LatencyRecorder } from '../../../support/telemetry/latency.ts'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
@@ -24,7 +25,7 @@ import { bodyBudgetExhausted, throwIfRejected } from '../errors/failures.ts'
 import { arrivedBeforeDrain, callerOf } from '../connections/incoming-request.ts'
 import { sendKeyResponse } from '../responses/key-responses.ts'
 import { hasRenamedKey } from '../requests/idempotency-alias.ts'
-import { HANDED_DOWN, OPTIONS } from '../options.ts'
+import { OPTIONS } from '../options.ts'
 import { type Problem, Refusal } from '../errors/problems.ts'
 import { deleteQueryCheck } from '../guards/narrowing.ts'
 import { refuseOtherN } from '../guards/replication-factor.ts'
@@ -253,7 +254,7 @@ export function readDefaults(request: FastifyRequest<BatchRoute>, limits: Defaul
   const common = readCommonOptions(request)
   return {
     request: common,
-    handedDown: Object.keys(common).filter((name) => HANDED_DOWN.has(name)),
+    handedDown: HANDED_DOWN_ROWS.map(({ name }) => name).filter((name) => name in common),
     expiry: readExpiry(request),
     idempotencyKey: readOption(OPTIONS.idempotencyKey, headers),
     isKeyRenamed: hasRenamedKey(headers),
