@@ -2,7 +2,7 @@
 // OpenAPI document. An option that the client or a command sends has its names in `support/key-options.ts`.
 
 import { type TProperties, Type } from 'typebox'
-import { CONFLICT_MODES } from '../../core/causality/merge-policy.ts'
+import { CONFLICT_MODES } from '../../core/membership/bucket-settings.ts'
 import {
   EXPIRING,
   HANDED_DOWN_ROWS,

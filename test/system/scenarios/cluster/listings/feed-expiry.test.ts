@@ -1,8 +1,8 @@
 // A change feed reports an expiry, although no client reads the key.
 
 import { expect, test, vi } from 'vitest'
-import { CONFLICT_MODES, type ConflictMode } from '../../../../../src/core/causality/merge-policy.ts'
-import type { BucketSettings } from '../../../../../src/core/membership/bucket-settings.ts'
+import type { ConflictMode } from '../../../../../src/core/causality/merge-policy.ts'
+import { type BucketSettings, CONFLICT_MODES } from '../../../../../src/core/membership/bucket-settings.ts'
 import type { ChangesOutcome } from '../../../../../src/extensions/watch/feed.ts'
 import { DEFAULT_TIMINGS } from '../../../../../src/server/node/options.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
