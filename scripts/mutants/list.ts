@@ -69,9 +69,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'crashed-replica-counts-as-strict',
     guarantee: 'G9, G4, G18',
     needs: fault('forgetful-quorum'),
-    edits: [
-      edit('dynamo/replica/replica-service.ts', "durability === 'memory' && this.#isResyncing(partition)", 'false'),
-    ],
+    edits: [edit('dynamo/replica/replica-service.ts', 'this.#deps.isResyncing?.(partition) === true', 'false')],
   },
   {
     name: 'fast-path-ignores-disagreement',

@@ -25,7 +25,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     name: 'sync-omits-floors',
     guarantee: 'G23',
     needs: ({ nodes }) => nodes === 3,
-    edits: [edit('dynamo/repair/sync-service.ts', 'if (floors) reply = { ...reply, floors }', '')],
+    edits: [edit('dynamo/repair/sync-service.ts', '...(floors && { floors }),', '')],
   },
   {
     name: 'only-first-nudge-sent',

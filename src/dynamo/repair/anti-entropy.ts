@@ -9,17 +9,11 @@ import type { FinishedRound } from '../replica/resync-state.ts'
 import type { Shortage } from '../storage/storage-space.ts'
 import { DigestComparison, type DigestComparisonDeps } from './digest-comparison.ts'
 import { Skips } from './page-merge.ts'
-import {
-  PartitionSync,
-  type PartitionSyncDeps,
-  type AntiEntropyRound,
-  type RoundCoverage,
-  type TreeWalk,
-} from './partition-sync.ts'
+import { PartitionSync, type AntiEntropyRound, type RoundCoverage, type TreeWalk } from './partition-sync.ts'
 import { requireClusterView, SyncRequests, type SyncRequestsDeps } from './sync-requests.ts'
 import { RepairThrottle } from './throttle.ts'
 
-export interface AntiEntropyDeps extends SyncRequestsDeps, DigestComparisonDeps, PartitionSyncDeps {}
+export interface AntiEntropyDeps extends SyncRequestsDeps, DigestComparisonDeps {}
 
 export interface RoundOutcome extends FinishedRound {
   readonly differing: number

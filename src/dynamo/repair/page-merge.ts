@@ -15,22 +15,14 @@ import { type Conflict, decodeKeyState, type KeyState } from '../../core/causali
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { keyStateOf } from '../../core/causality/record.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
-import type { Clock } from '../../support/ports/clock.ts'
 import type { SyncReply } from '../../support/protocol/repair-messages.ts'
-import type { Replica } from '../replica/replica.ts'
 import { bringsValue } from '../replica/write-limits.ts'
 import { INDEX_BYTES_PER_KEY } from '../storage/memtable/index-page.ts'
 import type { Memtable } from '../storage/memtable/memtable.ts'
-import type { Storage } from '../storage/storage.ts'
 import type { Shortage } from '../storage/storage-space.ts'
 import { type PackedRecord, unpackRecords } from './packed-records.ts'
+import type { SyncServiceDeps } from './sync-service.ts'
 import { type RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
-
-export interface PageMergeDeps {
-  readonly clock: Clock
-  readonly storage: Storage
-  readonly replica: Replica
-}
 
 /** The sync that a page belongs to. */
 export interface SyncInProgress {
@@ -74,7 +66,7 @@ interface PageInProgress extends SyncInProgress {
   readonly tombstoneBytes: number
 }
 
-export async function mergePage(deps: PageMergeDeps, inProgress: SyncInProgress, page: SyncReply): Promise<void> {
+export async function mergePage(deps: SyncServiceDeps, inProgress: SyncInProgress, page: SyncReply): Promise<void> {
   const { space, memtable } = deps.storage
   const sync = { ...inProgress, tombstoneBytes: space.isFull ? tombstoneBytesOf(memtable) : 0 }
   const { partition, throttle } = sync
@@ -104,7 +96,7 @@ export async function mergePage(deps: PageMergeDeps, inProgress: SyncInProgress,
 }
 
 /** Stores a packed record as it is if it can, and otherwise merges it like any other (`packed-records.ts`). */
-function mergePacked(deps: PageMergeDeps, sync: PageInProgress, name: KeyName, packed: PackedRecord): Outcome {
+function mergePacked(deps: SyncServiceDeps, sync: PageInProgress, name: KeyName, packed: PackedRecord): Outcome {
   const { replica, storage } = deps
   if (replica.sync.storeIfNew(name, packed.record, packed.bytes)) return 'done'
   // A write that arrived during the bootstrap is merged with the full context of the peer's record.
@@ -113,7 +105,7 @@ function mergePacked(deps: PageMergeDeps, sync: PageInProgress, name: KeyName, p
   return mergeKeyState(deps, sync, name, keyStateOf(packed.record, contextClock ?? DotSet.empty()))
 }
 
-function mergeKeyState({ replica }: PageMergeDeps, sync: PageInProgress, name: KeyName, arriving: KeyState): Outcome {
+function mergeKeyState({ replica }: SyncServiceDeps, sync: PageInProgress, name: KeyName, arriving: KeyState): Outcome {
   const { partition, skips, tombstoneBytes } = sync
   const isReserveOpen = skips.reserveOwner === null || skips.reserveOwner === partition
   const mayUseReserve = isReserveOpen && !bringsValue(arriving)

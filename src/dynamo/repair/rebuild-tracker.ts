@@ -8,6 +8,7 @@ import { type PartitionId, partitionId, replicationOf } from '../../core/ring/pa
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BootstrapProgress } from './bootstrap-progress.ts'
+import { getOrInsert } from './maps.ts'
 import { isOrphaned } from './orphans.ts'
 import type { SourceCheck, WasComplete } from './source-check.ts'
 
@@ -73,12 +74,7 @@ export class RebuildTracker {
   }
 
   #of(partition: PartitionId): Map<string, SyncResult> {
-    let known = this.#statuses.get(partition)
-    if (!known) {
-      known = new Map()
-      this.#statuses.set(partition, known)
-    }
-    return known
+    return getOrInsert(this.#statuses, partition, () => new Map())
   }
 
   /**

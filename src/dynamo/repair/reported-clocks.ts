@@ -11,6 +11,7 @@
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import { getOrInsert } from './maps.ts'
 
 interface Report {
   readonly storage: string
@@ -164,9 +165,5 @@ export class ReportedClocks {
 
 /** The table's entries under one key, which this creates if there are none. */
 function entriesOf<K, L, T>(table: Map<K, Map<L, T>>, key: K): Map<L, T> {
-  const known = table.get(key)
-  if (known !== undefined) return known
-  const created = new Map<L, T>()
-  table.set(key, created)
-  return created
+  return getOrInsert(table, key, () => new Map())
 }

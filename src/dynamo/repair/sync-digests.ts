@@ -123,8 +123,6 @@ export function unpackPartitions(bytes: Uint8Array): PartitionId[] {
 
 /** Partitions whose digests differ or that only one side has, in order. */
 export function differing(mine: Entries, theirs: Entries): PartitionId[] {
-  const result = new Set<PartitionId>()
-  for (const [partition, digest] of mine) if (theirs.get(partition) !== digest) result.add(partition)
-  for (const partition of theirs.keys()) if (!mine.has(partition)) result.add(partition)
-  return [...result].sort((a, b) => a - b)
+  const partitions = new Set([...mine.keys(), ...theirs.keys()])
+  return [...partitions].filter((partition) => mine.get(partition) !== theirs.get(partition)).sort((a, b) => a - b)
 }

@@ -16,9 +16,7 @@ import { type Hash64, hash64FromHex, hexOf } from '../../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
-import type { ValueFormats } from '../../core/value-formats.ts'
 import { invariant, reportIfBug } from '../../errors.ts'
-import type { Clock } from '../../support/ports/clock.ts'
 import type { SyncReply, SyncRequest } from '../../support/protocol/repair-messages.ts'
 import {
   type MemtableEntry,
@@ -26,15 +24,12 @@ import {
   type ScanPosition,
   SKIPPED_PER_YIELD,
 } from '../storage/memtable/memtable.ts'
-import type { Storage } from '../storage/storage.ts'
+import type { EvictedWritesDeps } from './evicted-writes.ts'
+import { getOrInsert } from './maps.ts'
 import { hasStableContext, isPackable, PackedPage } from './packed-records.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
-export interface SyncPageDeps {
-  readonly clock: Clock
-  readonly storage: Storage
-  readonly formats: ValueFormats
-  readonly clusterView: () => ClusterView | null
+export interface SyncPageDeps extends EvictedWritesDeps {
   /** Receives the duration of each slice. */
   readonly noteWork: (ms: number) => void
 }
@@ -151,6 +146,7 @@ class PageReader {
   }
 
   #addIfWanted(entry: MemtableEntry): boolean {
+    const { formats } = this.#deps.replica
     const { bucket, key } = entry
     const record = decodeRecord(entry.bytes)
     const clock = this.#deps.storage.clockOf(this.#partition)
@@ -160,10 +156,10 @@ class PageReader {
     if (record.versions.some(isReferenced)) {
       this.#addFromDisk(entry, record, clock)
     } else if (entry.bytes.length < TAIL_BYTES_MIN && this.#canPack(record)) {
-      this.#packed.add(bucket, key, encodeRecord(form === 'as-copies' ? this.#deps.formats.asCopies(record) : record))
+      this.#packed.add(bucket, key, encodeRecord(form === 'as-copies' ? formats.asCopies(record) : record))
     } else {
       const held = keyStateOf(record, clock)
-      const keyState = encodeKeyState(form === 'as-copies' ? this.#deps.formats.asCopies(held) : held)
+      const keyState = encodeKeyState(form === 'as-copies' ? formats.asCopies(held) : held)
       this.#records.push({ bucket, key, keyState })
       this.#recordBytes += key.length + keyState.length
     }
@@ -195,12 +191,7 @@ class PageReader {
   }
 
   #formOf(bucket: string): Form {
-    let form = this.#forms.get(bucket)
-    if (form === undefined) {
-      form = formOf(this.#deps.clusterView(), bucket)
-      this.#forms.set(bucket, form)
-    }
-    return form
+    return getOrInsert(this.#forms, bucket, () => formOf(this.#deps.clusterView(), bucket))
   }
 }
 

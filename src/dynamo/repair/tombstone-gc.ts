@@ -30,6 +30,7 @@ import type { MemtableEntry, RecordTest } from '../storage/memtable/memtable.ts'
 import { CleanupThrottle } from './cleanup-throttle.ts'
 import type { ClockExchange } from './clock-exchange.ts'
 import type { HintHorizon } from './hint-horizon.ts'
+import { getOrInsert } from './maps.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
@@ -278,7 +279,7 @@ export class TombstoneGc {
   #pruneEntry(entry: MemtableEntry, partition: PartitionId, leaf: number, pass: PartitionPass): void {
     const { replica, storage, clockBoundMs, steadyNow, onUnrecordedExpiry } = this.#deps
     invariant(!replica.isBootstrapping(partition), 'a bootstrapping replica prunes nothing')
-    const rules = this.#rulesFor(entry.bucket, pass)
+    const rules = getOrInsert(pass.rules, entry.bucket, () => rulesOf(entry.bucket, pass, this.#deps))
     const pruned = rules.hasRegisters
       ? this.#pruneRegister(entry, partition, rules)
       : replica.maintenance.prune(entry, partition, rules)
@@ -297,14 +298,6 @@ export class TombstoneGc {
     // Nothing is pruned until the peers report the actors that this node has retired, whatever the floor says.
     const awaitsRetirements = stable.retired < storage.clockOf(partition).retired
     if (awaitsRetirements) pass.due.markWaiting(leaf)
-  }
-
-  #rulesFor(bucket: string, pass: PartitionPass): BucketRules {
-    const known = pass.rules.get(bucket)
-    if (known !== undefined) return known
-    const rules = rulesOf(bucket, pass, this.#deps)
-    pass.rules.set(bucket, rules)
-    return rules
   }
 
   /**

@@ -21,6 +21,8 @@ export interface ValueFetchDeps {
   ) => Promise<{ readonly keyState: KeyState | null; readonly hasSeen: boolean } | null>
 }
 
+const PRECEDENCE = ['expired', 'unknown', 'replaced'] as const
+
 /** Resolves with the first intact copy of the value, or else with the reason why no replica supplied one. */
 export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, dot, ref }: Located): Promise<Fetched> {
   const view = clusterView()
@@ -51,9 +53,5 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
  */
 function bestOf(answers: readonly Fetched[]): Fetched {
   const copy = answers.find((one) => typeof one !== 'string')
-  if (copy !== undefined) return copy
-  if (answers.includes('expired')) return 'expired'
-  if (answers.includes('unknown')) return 'unknown'
-  if (answers.includes('replaced')) return 'replaced'
-  return 'lost'
+  return copy ?? PRECEDENCE.find((reason) => answers.includes(reason)) ?? 'lost'
 }

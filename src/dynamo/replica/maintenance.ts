@@ -7,75 +7,45 @@ import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.
 import { unstrip } from '../../core/causality/record-pruning.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
-import type { ValueFormats } from '../../core/value-formats.ts'
-import { type Clock, sleep } from '../../support/ports/clock.ts'
+import { sleep } from '../../support/ports/clock.ts'
 import type { MemtableEntry } from '../storage/memtable/memtable.ts'
-import type { Storage } from '../storage/storage.ts'
-import type { BootstrapState } from './bootstrap-state.ts'
-import type { Evictor } from './eviction/evictor.ts'
-import type { PartitionIndexes } from './partition-index.ts'
+import type { ReplicaParts } from './parts.ts'
 import { isOnlyStripped, type PruneCriteria, type Pruned, pruneRecord, stripRecord } from './pruning.ts'
-import type { PurgeHorizon } from './purge-horizon.ts'
-import type { Records } from './records.ts'
 import { storedBytesOf } from './write-limits.ts'
 
-export interface MaintenanceDeps {
-  readonly storage: Storage
-  readonly formats: ValueFormats
-  readonly indexes: PartitionIndexes
-  readonly records: Records
-  readonly evictor: Evictor
-  readonly bootstrap: BootstrapState
-  readonly purgeHorizon: PurgeHorizon
-  readonly clock: Clock
-}
-
 export class Maintenance {
-  readonly #storage: Storage
-  readonly #formats: ValueFormats
-  readonly #indexes: PartitionIndexes
-  readonly #records: Records
-  readonly #evictor: Evictor
-  readonly #bootstrap: BootstrapState
-  readonly #purgeHorizon: PurgeHorizon
-  readonly #clock: Clock
+  readonly #parts: ReplicaParts
 
-  constructor(deps: MaintenanceDeps) {
-    this.#storage = deps.storage
-    this.#formats = deps.formats
-    this.#indexes = deps.indexes
-    this.#records = deps.records
-    this.#evictor = deps.evictor
-    this.#bootstrap = deps.bootstrap
-    this.#purgeHorizon = deps.purgeHorizon
-    this.#clock = deps.clock
+  constructor(parts: ReplicaParts) {
+    this.#parts = parts
   }
 
   /** Prunes one record by the rules of `pruning.ts`, and stores the result. */
   prune(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
+    const { storage, formats, indexes, records, evictor, purgeHorizon, clock } = this.#parts
     const record = decodeRecord(entry.bytes)
-    const partitionClock = this.#storage.clockOf(partition)
-    const isCache = this.#evictor.of(entry.bucket) !== undefined
+    const partitionClock = storage.clockOf(partition)
+    const isCache = evictor.of(entry.bucket) !== undefined
     const pruned = isCache
       ? stripRecord(record, partitionClock, criteria)
-      : pruneRecord(this.#formats, record, partitionClock, criteria)
+      : pruneRecord(formats, record, partitionClock, criteria)
     const { next } = pruned
     if (next === record) return pruned
     if (next && isOnlyStripped(record, next)) {
-      this.#storage.replaceUnlogged(partition, entry, splitRecord(next))
+      storage.replaceUnlogged(partition, entry, splitRecord(next))
       return pruned
     }
     // A rewrite that frees little would take more of the disk's last space than it gives back.
-    if (next && this.#storage.space.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
+    if (next && storage.space.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
       return { ...pruned, purged: 0, isWaiting: true, againAtMs: -Infinity }
     if (pruned.purged > 0) {
       criteria.beforePurge?.()
-      this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
+      purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
     }
-    this.#indexes.dueLeaves(partition).purgedAt = this.#clock.monotonic()
+    indexes.dueLeaves(partition).purgedAt = clock.monotonic()
     // Nothing waits for a purge, so its WAL entry goes with the next write.
     const isDeferred = true
-    this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [], isDeferred)
+    records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [], isDeferred)
     return pruned
   }
 
@@ -83,13 +53,15 @@ export class Maintenance {
    * Replaces the record's versions with `versions`, which have the same dots and omit only data that no read returns.
    */
   dropHidden(partition: PartitionId, entry: MemtableEntry, versions: readonly Version[]): void {
+    const { records } = this.#parts
     const record = decodeRecord(entry.bytes)
-    this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, { ...record, versions }, [])
+    records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, { ...record, versions }, [])
   }
 
   /** Removes a record of a deleted bucket. The partition clock keeps its dots. */
   remove(partition: PartitionId, entry: MemtableEntry): void {
-    this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, decodeRecord(entry.bytes), null, [])
+    const { records } = this.#parts
+    records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, decodeRecord(entry.bytes), null, [])
   }
 
   /**
@@ -98,23 +70,24 @@ export class Maintenance {
    * surviving versions, and every partition is marked as bootstrapping.
    */
   async rebuildAfterCorruption(rebuildId: string): Promise<void> {
-    for (const partition of this.#storage.partitions()) {
-      const before = this.#storage.clockOf(partition).clone()
+    const { storage, indexes, bootstrap } = this.#parts
+    for (const partition of storage.partitions()) {
+      const before = storage.clockOf(partition).clone()
       const kept = DotSet.empty()
-      for (const { bytes } of this.#storage.memtable.scan(partition, null))
+      for (const { bytes } of storage.memtable.scan(partition, null))
         for (const { dot } of decodeRecord(bytes).versions) kept.add(dot)
-      this.#storage.rebuild(partition, kept, ({ bytes, lsn }) => {
-        const clock = this.#storage.clockFor(partition, lsn, before)
+      storage.rebuild(partition, kept, ({ bytes, lsn }) => {
+        const clock = storage.clockFor(partition, lsn, before)
         // A sole member may have lost its actor epoch. The clock's old retirement bound would then cover its new
         // actors.
-        const record = unstrip(decodeRecord(bytes), this.#storage.recovery.isLossAccepted ? clock.open() : clock)
+        const record = unstrip(decodeRecord(bytes), storage.recovery.isLossAccepted ? clock.open() : clock)
         return isEmptyRecord(record) ? null : splitRecord(record)
       })
-      this.#indexes.forget(partition)
+      indexes.forget(partition)
       // Yield, so that the node keeps answering liveness checks.
-      await sleep(this.#clock, 0)
+      await sleep(this.#parts.clock, 0)
     }
-    await this.#bootstrap.begin(rebuildId)
-    await this.#storage.quarantineDone()
+    await bootstrap.begin(rebuildId)
+    await storage.quarantineDone()
   }
 }

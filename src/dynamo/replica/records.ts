@@ -17,19 +17,17 @@ import {
 } from '../../core/causality/record.ts'
 import { splitRecord } from '../../core/causality/record-encoding.ts'
 import { peekExpiry } from '../../core/causality/record-peeking.ts'
-import type { Version } from '../../core/causality/version.ts'
 import { type Conflict, holds, type KeyState } from '../../core/causality/key-state.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
+import type { WriteRequest } from '../../support/protocol/key-messages.ts'
 import type { MemtableEntry } from '../storage/memtable/memtable.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
 import type { Evictor } from './eviction/evictor.ts'
 import type { PartitionIndexes } from './partition-index.ts'
-import type { CheckOptions } from './write-checks.ts'
-
-const NO_VERSIONS: readonly Version[] = []
+import { NO_VERSIONS } from './write-limits.ts'
 
 export interface RecordsDeps {
   readonly storage: Storage
@@ -39,32 +37,27 @@ export interface RecordsDeps {
 }
 
 export class Records {
-  readonly #storage: Storage
-  readonly #indexes: PartitionIndexes
-  readonly #evictor: Evictor
-  readonly #nowMs: () => number
+  readonly #deps: RecordsDeps
 
   constructor(deps: RecordsDeps) {
-    this.#storage = deps.storage
-    this.#indexes = deps.indexes
-    this.#evictor = deps.evictor
-    this.#nowMs = deps.nowMs
+    this.#deps = deps
   }
 
   /** Looks up a key. The entry's bytes are not copied, and are valid only until the next change. */
   entry(name: KeyName): MemtableEntry | undefined {
-    return this.#storage.memtable.peek(name.partition, name.bucket, name.key)
+    return this.#deps.storage.memtable.peek(name.partition, name.bucket, name.key)
   }
 
   /**
    * Evicts to make room, and restores damaged values. Both must precede a merge, because they can change the key's
    * record. Returns the key's bucket if it has eviction.
    */
-  prepareFor(name: KeyName, keyState: KeyState, intent: CheckOptions['intent']): CacheBucket | undefined {
-    const cache = this.#evictor.of(name.bucket)
-    this.#evictor.makeRoom(cache, name.key, keyState)
+  prepareFor(name: KeyName, keyState: KeyState, intent: WriteRequest['intent']): CacheBucket | undefined {
+    const { storage, evictor } = this.#deps
+    const cache = evictor.of(name.bucket)
+    evictor.makeRoom(cache, name.key, keyState)
     // Another node's copy of a version may replace a value that is damaged here.
-    if (intent !== 'client') this.#storage.values?.restore(name, keyState.versions)
+    if (intent !== 'client') storage.values?.restore(name, keyState.versions)
     return cache
   }
 
@@ -89,10 +82,8 @@ export class Records {
    */
   withoutOldTokens(keyState: KeyState): KeyState {
     if (keyState.tokenTombstones.length === 0) return keyState
-    const tokenTombstones = tombstonesSince(
-      keyState.tokenTombstones,
-      hybridFromMs(this.#nowMs() - IDEMPOTENCY_WINDOW_MS),
-    )
+    const windowStart = hybridFromMs(this.#deps.nowMs() - IDEMPOTENCY_WINDOW_MS)
+    const tokenTombstones = tombstonesSince(keyState.tokenTombstones, windowStart)
     return tokenTombstones === keyState.tokenTombstones ? keyState : { ...keyState, tokenTombstones }
   }
 
@@ -122,16 +113,17 @@ export class Records {
     received: readonly Dot[],
     isDeferred = false,
   ): Lsn {
+    const { storage, indexes } = this.#deps
     const bytes = after && splitRecord(after)
     const dueAtMs = pruningDueAtMsOf(bytes)
     const { partition, bucket, key } = name
-    const partitionClock = this.#storage.clockOf(partition)
+    const partitionClock = storage.clockOf(partition)
     // A key's first record has no causal history that is implied by the clock.
-    const seen = entry && after && this.#storage.durable ? contextFromClock(after, partitionClock) : null
-    const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen, isDeferred)
+    const seen = entry && after && storage.durable ? contextFromClock(after, partitionClock) : null
+    const lsn = storage.putRecord(partition, bucket, key, bytes, received, seen, isDeferred)
     if (entry || after) {
       const position = entry ?? { bucket, key, hash: keyHash(bucket, key) }
-      this.#indexes.update(partition, position, before, after, dueAtMs)
+      indexes.update(partition, position, before, after, dueAtMs)
     }
     for (const { dot } of after?.versions ?? NO_VERSIONS)
       invariant(partitionClock.has(dot) || holds(before.versions, dot), 'a newly stored dot is in the partition clock')

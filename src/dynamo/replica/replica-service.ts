@@ -82,37 +82,33 @@ const NO_PRIOR_STATE: PriorState = { hadLiveValue: false, siblings: 0 }
 const NOTHING_MISSING: DotSet = DotSet.empty()
 const NO_TURN: Refused = { type: 'refused', reason: 'no-turn' }
 
+export interface ReplicaServiceDeps {
+  readonly clusterView: () => ClusterView | null
+  readonly replica: Replica
+  readonly storage: Storage
+  readonly serving: () => boolean
+  readonly isResyncing?: (partition: PartitionId) => boolean
+  /**
+   * Whether this member may have agreed, on a disk that it has since lost, to end a bucket generation that it still
+   * serves.
+   */
+  readonly mayMissRollover?: () => boolean
+}
+
 export class ReplicaService {
-  readonly #clusterView: () => ClusterView | null
+  readonly #deps: ReplicaServiceDeps
   readonly #replica: Replica
   readonly #storage: Storage
-  readonly #serving: () => boolean
-  readonly #isResyncing: (partition: PartitionId) => boolean
-  readonly #mayMissRollover: () => boolean
 
-  constructor(deps: {
-    clusterView: () => ClusterView | null
-    replica: Replica
-    storage: Storage
-    serving: () => boolean
-    isResyncing?: (partition: PartitionId) => boolean
-    /**
-     * Whether this member may have agreed, on a disk that it has since lost, to end a bucket generation that it still
-     * serves.
-     */
-    mayMissRollover?: () => boolean
-  }) {
-    this.#clusterView = deps.clusterView
+  constructor(deps: ReplicaServiceDeps) {
+    this.#deps = deps
     this.#replica = deps.replica
     this.#storage = deps.storage
-    this.#serving = deps.serving
-    this.#isResyncing = deps.isResyncing ?? (() => false)
-    this.#mayMissRollover = deps.mayMissRollover ?? (() => false)
   }
 
   /** Whether this replica may lack writes to such a bucket that it has acknowledged (`resync-state.ts`). */
   isResyncing(partition: PartitionId, { durability }: BucketSettings): boolean {
-    return durability === 'memory' && this.#isResyncing(partition)
+    return durability === 'memory' && this.#deps.isResyncing?.(partition) === true
   }
 
   get turns(): Turns {
@@ -171,7 +167,7 @@ export class ReplicaService {
     })
     if (turn !== undefined && (result instanceof Promise || result.type === 'written'))
       this.turns.noteStored(name, requester, turn, keyState.versions)
-    if (this.#mayMissRollover() && keyState.versions.length > 0)
+    if (this.#deps.mayMissRollover?.() && keyState.versions.length > 0)
       return result instanceof Promise ? result.then(asNotStrict) : asNotStrict(result)
     if (this.isResyncing(name.partition, settings))
       return result instanceof Promise ? result.then(asResyncing) : asResyncing(result)
@@ -322,7 +318,7 @@ export class ReplicaService {
 
   /** Whether a client's write belongs to an actor that is being retired. */
   isTooLate(name: KeyName, keyState: KeyState): boolean {
-    const clusterView = this.#clusterView()
+    const clusterView = this.#deps.clusterView()
     return clusterView !== null && this.#isTooLate(name, keyState, 'client', clusterView)
   }
 
@@ -384,10 +380,10 @@ export class ReplicaService {
   }
 
   #admitBucket(bucket: string, configVersion: ConfigVersion, isAtomic = false): Admitted | Refused {
-    const clusterView = this.#clusterView()
+    const clusterView = this.#deps.clusterView()
     // The caller learned of this node's membership first. The refusal triggers a member table sync and a retry.
     if (!clusterView) return { type: 'refused', reason: 'stale-members' }
-    if (!this.#serving()) return { type: 'refused', reason: 'not-serving' }
+    if (!this.#deps.serving()) return { type: 'refused', reason: 'not-serving' }
     if (configVersion.membersDigest !== clusterView.membersDigest) return { type: 'refused', reason: 'stale-members' }
     const { settings, version } = clusterView.settingsOf(bucket)
     const hasSameSettings = version !== NOT_FINALIZED && configVersion.settingsVersion === version

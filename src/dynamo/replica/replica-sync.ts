@@ -5,22 +5,17 @@ import { DotSet } from '../../core/causality/dot-set.ts'
 import { EMPTY_RECORD, type KeyRecord, type Merged, mergeIntoRecord } from '../../core/causality/record.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { peekExpiry } from '../../core/causality/record-peeking.ts'
-import type { Version } from '../../core/causality/version.ts'
 import type { Conflict, KeyState } from '../../core/causality/key-state.ts'
 import { MERGE_POLICIES } from '../../core/causality/merge-policy.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
-import type { ValueFormats } from '../../core/value-formats.ts'
-import type { Lsn, Storage } from '../storage/storage.ts'
+import type { Lsn } from '../storage/storage.ts'
 import type { Shortage } from '../storage/storage-space.ts'
 import { mergeFitsOnDisk } from './disk-room.ts'
-import type { Evictor } from './eviction/evictor.ts'
 import { mergeFitsInMemory } from './memory-room.ts'
-import type { PartitionIndexes } from './partition-index.ts'
-import type { PurgeHorizon } from './purge-horizon.ts'
+import type { ReplicaParts } from './parts.ts'
 import { changesLiveVersions, isLostHere, isPurgedAtPeer, mayBePurgedBy } from './reconciliation.ts'
-import type { Records } from './records.ts'
-import { bringsValue, type ReplicaLimits } from './write-limits.ts'
+import { bringsValue, NO_VERSIONS } from './write-limits.ts'
 
 /** How much of a full storage's room a record from a sync may use. */
 export interface SyncRoom {
@@ -30,45 +25,12 @@ export interface SyncRoom {
   readonly tombstoneBytes?: number
 }
 
-const NO_VERSIONS: readonly Version[] = []
-
-export interface ReplicaSyncDeps {
-  readonly storage: Storage
-  readonly formats: ValueFormats
-  readonly indexes: PartitionIndexes
-  readonly records: Records
-  readonly evictor: Evictor
-  readonly purgeHorizon: PurgeHorizon
-  readonly limits: ReplicaLimits
-  readonly nowMs: () => number
-  readonly peakTimeMs: () => number
-  readonly isClockOff: () => boolean
-}
-
 export class ReplicaSync {
-  readonly #storage: Storage
-  readonly #formats: ValueFormats
-  readonly #indexes: PartitionIndexes
-  readonly #records: Records
-  readonly #evictor: Evictor
-  readonly #purgeHorizon: PurgeHorizon
-  readonly #limits: ReplicaLimits
-  readonly #nowMs: () => number
-  readonly #peakTimeMs: () => number
-  readonly #isClockOff: () => boolean
+  readonly #parts: ReplicaParts
   #repaired = 0
 
-  constructor(deps: ReplicaSyncDeps) {
-    this.#storage = deps.storage
-    this.#formats = deps.formats
-    this.#indexes = deps.indexes
-    this.#records = deps.records
-    this.#evictor = deps.evictor
-    this.#purgeHorizon = deps.purgeHorizon
-    this.#limits = deps.limits
-    this.#nowMs = deps.nowMs
-    this.#peakTimeMs = deps.peakTimeMs
-    this.#isClockOff = deps.isClockOff
+  constructor(parts: ReplicaParts) {
+    this.#parts = parts
   }
 
   /**
@@ -80,16 +42,16 @@ export class ReplicaSync {
   }
 
   #countIfRepair(before: KeyRecord | undefined, after: KeyRecord | null): void {
-    if (
-      changesLiveVersions(this.#formats, before?.versions ?? NO_VERSIONS, after?.versions ?? NO_VERSIONS, this.#nowMs())
-    )
+    const { formats, nowMs } = this.#parts
+    if (changesLiveVersions(formats, before?.versions ?? NO_VERSIONS, after?.versions ?? NO_VERSIONS, nowMs()))
       this.#repaired++
   }
 
   /** Returns a copy of the partition clock once all of its dots are durable. Only such a clock may be sent to peers. */
   async durableClock(partition: PartitionId): Promise<DotSet> {
-    const partitionClock = this.#storage.clockOf(partition).clone()
-    await this.#storage.synced(this.#storage.lastLsn)
+    const { storage } = this.#parts
+    const partitionClock = storage.clockOf(partition).clone()
+    await storage.synced(storage.lastLsn)
     return partitionClock
   }
 
@@ -104,22 +66,23 @@ export class ReplicaSync {
     conflict: Conflict,
     { mayUseReserve = !bringsValue(keyState), tombstoneBytes }: SyncRoom = {},
   ): Merged | Shortage {
-    const { space } = this.#storage
-    const cache = this.#records.prepareFor(name, keyState, 'repair')
-    const entry = this.#records.entry(name)
+    const { storage, formats, records } = this.#parts
+    const { space } = storage
+    const cache = records.prepareFor(name, keyState, 'repair')
+    const entry = records.entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
-    const partitionClock = this.#storage.clockOf(name.partition)
-    const merged = this.#records.merge(name, before, partitionClock, keyState, conflict, cache, peerClock)
+    const partitionClock = storage.clockOf(name.partition)
+    const merged = records.merge(name, before, partitionClock, keyState, conflict, cache, peerClock)
     const isFromFullSync = peerClock !== undefined
-    if (!mergeFitsOnDisk(space, this.#formats, before, merged, mayUseReserve, isFromFullSync)) return 'disk'
+    if (!mergeFitsOnDisk(space, formats, before, merged, mayUseReserve, isFromFullSync)) return 'disk'
     // A peer may hold any number of tombstones, and those of keys that this replica lacks free nothing here.
     const isRemoval = before !== undefined && !bringsValue(keyState)
     // A cache has made room for the record by evicting others.
-    if (cache === undefined && !mergeFitsInMemory(space, this.#formats, before, merged, isRemoval, tombstoneBytes))
+    if (cache === undefined && !mergeFitsInMemory(space, formats, before, merged, isRemoval, tombstoneBytes))
       return 'memory'
     if (!merged.changed) return merged
     this.#countIfRepair(before, merged.record)
-    this.#records.commit(name, entry, before, merged, cache)
+    records.commit(name, entry, before, merged, cache)
     return merged
   }
 
@@ -128,17 +91,17 @@ export class ReplicaSync {
    * nothing, if this replica knows the key or one of its dots, if the bucket evicts, or if the record does not fit.
    */
   storeIfNew({ partition, bucket, key }: KeyName, record: KeyRecord, bytes: Buffer): boolean {
-    const storage = this.#storage
+    const { storage, indexes, evictor } = this.#parts
     const partitionClock = storage.clockOf(partition)
     const dots = record.versions.map(({ dot }) => dot)
     if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => partitionClock.has(dot))) return false
-    if (this.#evictor.of(bucket) !== undefined || bytes.length > storage.space.diskRoomBytes) return false
-    this.#evictor.makeRoom(undefined, key, record)
+    if (evictor.of(bucket) !== undefined || bytes.length > storage.space.diskRoomBytes) return false
+    evictor.makeRoom(undefined, key, record)
     if (!storage.space.hasMemoryForRepair()) return false
     this.#countIfRepair(undefined, record)
     storage.putRecord(partition, bucket, key, bytes, dots)
     const position = { bucket, key, hash: keyHash(bucket, key) }
-    this.#indexes.update(partition, position, EMPTY_RECORD, record, peekExpiry(bytes, 0))
+    indexes.update(partition, position, EMPTY_RECORD, record, peekExpiry(bytes, 0))
     return true
   }
 
@@ -159,28 +122,29 @@ export class ReplicaSync {
     conflict: Conflict,
     bootstrapping: boolean,
   ): boolean | Shortage {
-    if (this.#evictor.of(name.bucket)) return false
+    const { storage, formats, records, evictor, purgeHorizon, limits } = this.#parts
+    if (evictor.of(name.bucket)) return false
     if (bootstrapping) return isChangedBy(this.merge(name, keyState, peerClock, conflict))
-    const entry = this.#records.entry(name)
+    const entry = records.entry(name)
     const record = entry && decodeRecord(entry.bytes)
-    const isClockOff = this.#isClockOff()
+    const isClockOff = this.#parts.isClockOff()
     // A value that expired and was purged before the wall clocks stepped back must not be mistaken for a lost one.
-    const nowMs = Math.max(isClockOff ? 0 : this.#nowMs(), this.#peakTimeMs(), this.#purgeHorizon.ms)
-    const skewMs = 2 * this.#limits.clockBoundMs
+    const nowMs = Math.max(isClockOff ? 0 : this.#parts.nowMs(), this.#parts.peakTimeMs?.() ?? 0, purgeHorizon.ms)
+    const skewMs = 2 * limits.clockBoundMs
     // If this node's wall clock is known to be wrong, it cannot tell which timestamps are in the future.
-    const futureMs = isClockOff ? Infinity : this.#nowMs() + skewMs
+    const futureMs = isClockOff ? Infinity : this.#parts.nowMs() + skewMs
     if (record && keyState.versions.length === 0) {
-      const mayAllBePurged = record.versions.every(mayBePurgedBy(this.#formats, nowMs, futureMs))
+      const mayAllBePurged = record.versions.every(mayBePurgedBy(formats, nowMs, futureMs))
       // If a live version is held, omit the peer's clock, so that only what the peer's stub explicitly superseded is
       // dropped.
       if (!mayAllBePurged) return isChangedBy(this.merge(name, keyState, undefined, conflict))
-      this.#purgeHorizon.advance(record.versions, nowMs)
+      purgeHorizon.advance(record.versions, nowMs)
       return isChangedBy(this.merge(name, keyState, peerClock, conflict))
     }
 
-    const partitionClock = this.#storage.clockOf(name.partition)
+    const partitionClock = storage.clockOf(name.partition)
     // This replica may have purged an expired version slightly before the peer, so allow for clock skew.
-    const mayBePurged = mayBePurgedBy(this.#formats, nowMs + skewMs, futureMs)
+    const mayBePurged = mayBePurgedBy(formats, nowMs + skewMs, futureMs)
     const isPurgedThere =
       MERGE_POLICIES[conflict].ordersByTimestamp && isPurgedAtPeer(record, keyState, peerClock, mayBePurged)
     const isLost = keyState.versions.some((version) =>
@@ -197,10 +161,10 @@ export class ReplicaSync {
     // The clock covers the peer's versions, so the merge would refuse them as superseded if it saw the whole clock.
     const clockWithoutKey = partitionClock.subtract(keyState.seen)
     const merged = mergeIntoRecord(kept, clockWithoutKey, keyState, conflict)
-    if (!mergeFitsOnDisk(this.#storage.space, this.#formats, record, merged)) return 'disk'
-    if (!mergeFitsInMemory(this.#storage.space, this.#formats, record, merged, false)) return 'memory'
+    if (!mergeFitsOnDisk(storage.space, formats, record, merged)) return 'disk'
+    if (!mergeFitsInMemory(storage.space, formats, record, merged, false)) return 'memory'
     this.#countIfRepair(record, merged.record)
-    this.#records.commit(name, entry, record, merged, undefined)
+    records.commit(name, entry, record, merged, undefined)
     return true
   }
 
@@ -209,8 +173,8 @@ export class ReplicaSync {
    * are dropped here too. Does nothing if the peer has versions that this replica has not received yet.
    */
   #learnTokenTombstones(name: KeyName, keyState: KeyState, conflict: Conflict): boolean {
-    const { tokenTombstones } = this.#records.withoutOldTokens(keyState)
-    const partitionClock = this.#storage.clockOf(name.partition)
+    const { tokenTombstones } = this.#parts.records.withoutOldTokens(keyState)
+    const partitionClock = this.#parts.storage.clockOf(name.partition)
     if (tokenTombstones.length === 0 || !keyState.versions.every(({ dot }) => partitionClock.has(dot))) return false
     const stub = { versions: NO_VERSIONS, seen: keyState.seen, tokenTombstones }
     return isChangedBy(this.merge(name, stub, undefined, conflict)) === true
@@ -218,8 +182,9 @@ export class ReplicaSync {
 
   /** Ends a full sync by adopting the peer's clock. This is valid only after every differing record has been merged. */
   joinClock(partition: PartitionId, dots: DotSet): Lsn {
-    if (dots.isSubsetOf(this.#storage.clockOf(partition))) return this.#storage.lastLsn
-    return this.#storage.joinClock(partition, dots)
+    const { storage } = this.#parts
+    if (dots.isSubsetOf(storage.clockOf(partition))) return storage.lastLsn
+    return storage.joinClock(partition, dots)
   }
 }
 

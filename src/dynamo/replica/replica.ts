@@ -6,7 +6,7 @@
 import { TAIL_BYTES_MIN } from '../../core/bytes.ts'
 import type { Dot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
-import { type HybridClock, type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { type KeyRecord, type Merged, mergeIntoRecord, keyStateOf } from '../../core/causality/record.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced, refOf } from '../../core/causality/value-ref.ts'
@@ -16,7 +16,6 @@ import { keyStateDigest } from '../../core/causality/key-state-digest.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import type { ValueFormats } from '../../core/value-formats.ts'
 import { invariant, QuorateError } from '../../errors.ts'
-import type { Clock } from '../../support/ports/clock.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { MemtableEntry } from '../storage/memtable/memtable.ts'
 import { hasRefs } from '../storage/memtable/references.ts'
@@ -27,7 +26,7 @@ import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
 import { Maintenance } from './maintenance.ts'
 import { mergeFitsInMemory } from './memory-room.ts'
-import type { PartitionIndexes } from './partition-index.ts'
+import type { ReplicaDeps } from './parts.ts'
 import { purgedBySender } from './pruning.ts'
 import { PurgeHorizon } from './purge-horizon.ts'
 import { Records } from './records.ts'
@@ -36,7 +35,7 @@ import { ReplyHolds } from './reply-holds.ts'
 import { SyncWaits } from './sync-waits.ts'
 import { Turns } from './turns.ts'
 import { type CheckOptions, type Moment, WriteChecks } from './write-checks.ts'
-import { loggedBytesOf, type ReplicaLimits } from './write-limits.ts'
+import { loggedBytesOf } from './write-limits.ts'
 import { type Written, writtenOf } from './write-reply.ts'
 
 export interface WriteOptions extends CheckOptions {
@@ -103,20 +102,6 @@ export interface LoadOptions {
   readonly ownCopyOnly?: boolean | undefined
 }
 
-export interface ReplicaDeps {
-  readonly storage: Storage
-  readonly formats: ValueFormats
-  readonly indexes: PartitionIndexes
-  readonly bootstrap: BootstrapState
-  readonly hybrid: HybridClock
-  readonly clock: Clock
-  readonly limits: ReplicaLimits
-  /** The latest wall-clock time that this node has trusted. It is ahead of the clock after a backward step. */
-  readonly peakTimeMs?: () => number
-  /** Whether this node's wall clock disagrees with its peers'. */
-  readonly isClockOff: () => boolean
-}
-
 export class Replica {
   readonly formats: ValueFormats
   readonly checks: WriteChecks
@@ -137,7 +122,7 @@ export class Replica {
   #served = 0
 
   constructor(deps: ReplicaDeps) {
-    const { storage, formats, indexes, bootstrap, hybrid, clock, limits, peakTimeMs = () => 0, isClockOff } = deps
+    const { storage, formats, indexes, bootstrap, hybrid, clock, limits } = deps
     const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
     const onClientWrite = (loggedBytes: number): void => {
       this.#served += 1 + extraRequestsFor(loggedBytes)
@@ -145,11 +130,11 @@ export class Replica {
     const purgeHorizon = new PurgeHorizon(storage)
     const evictor = new Evictor({ ...deps, partitions: indexes.partitions, nowMs })
     const records = new Records({ storage, indexes, evictor, nowMs })
-    const stored = { storage, formats, indexes, records, evictor, purgeHorizon }
+    const parts = { ...deps, records, evictor, purgeHorizon, nowMs, onClientWrite }
     this.formats = formats
-    this.checks = new WriteChecks({ storage, formats, evictor, limits, clock, hybrid, isClockOff, onClientWrite })
-    this.sync = new ReplicaSync({ ...stored, limits, nowMs, peakTimeMs, isClockOff })
-    this.maintenance = new Maintenance({ ...stored, bootstrap, clock })
+    this.checks = new WriteChecks(parts)
+    this.sync = new ReplicaSync(parts)
+    this.maintenance = new Maintenance(parts)
     this.waits = new SyncWaits(storage, clock)
     this.turns = new Turns(clock, limits.clockBoundMs)
     this.evictor = evictor

@@ -1,20 +1,17 @@
 // Decides whether a replica takes a write or keeps a hint. It chooses which of the limits apply (`write-limits.ts`,
 // `disk-room.ts` and `memory-room.ts`), by who sends the write and by how full the storage is.
 
-import { type HybridClock, type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { EMPTY_RECORD, type KeyRecord, mergeIntoRecord } from '../../core/causality/record.ts'
 import type { Conflict, KeyState } from '../../core/causality/key-state.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
-import type { ValueFormats } from '../../core/value-formats.ts'
-import type { Clock } from '../../support/ports/clock.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
-import type { Storage } from '../storage/storage.ts'
 import { mergeFitsOnDisk } from './disk-room.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
-import type { Evictor } from './eviction/evictor.ts'
 import { mergeFitsInMemory } from './memory-room.ts'
+import type { ReplicaParts } from './parts.ts'
 import { onlyRemoves } from './removals.ts'
 import {
   bringsValue,
@@ -23,7 +20,6 @@ import {
   type Proposed,
   reasonToRefuse,
   recordsExpiry,
-  type ReplicaLimits,
 } from './write-limits.ts'
 import { type PriorState, priorStateOf } from './write-reply.ts'
 
@@ -54,43 +50,18 @@ export interface Moment {
   diskRoomBytes: number
 }
 
-export interface WriteChecksDeps {
-  readonly storage: Storage
-  readonly formats: ValueFormats
-  readonly evictor: Evictor
-  readonly limits: ReplicaLimits
-  readonly clock: Clock
-  readonly hybrid: HybridClock
-  readonly isClockOff: () => boolean
-  /** Counts a client's write for which there is room. */
-  readonly onClientWrite: (loggedBytes: number) => void
-}
-
 export class WriteChecks {
-  readonly #storage: Storage
-  readonly #formats: ValueFormats
-  readonly #evictor: Evictor
-  readonly #limits: ReplicaLimits
-  readonly #clock: Clock
-  readonly #hybrid: HybridClock
-  readonly #isClockOff: () => boolean
-  readonly #onClientWrite: (loggedBytes: number) => void
+  readonly #parts: ReplicaParts
 
-  constructor(deps: WriteChecksDeps) {
-    this.#storage = deps.storage
-    this.#formats = deps.formats
-    this.#evictor = deps.evictor
-    this.#limits = deps.limits
-    this.#clock = deps.clock
-    this.#hybrid = deps.hybrid
-    this.#isClockOff = deps.isClockOff
-    this.#onClientWrite = deps.onClientWrite
+  constructor(parts: ReplicaParts) {
+    this.#parts = parts
   }
 
   moment(): Moment {
-    const wallMs = this.#clock.now()
-    const { isFull, diskRoomBytes } = this.#storage.space
-    return { wallMs, time: this.#hybrid.read(wallMs), isFull, diskRoomBytes }
+    const { storage, clock, hybrid } = this.#parts
+    const wallMs = clock.now()
+    const { isFull, diskRoomBytes } = storage.space
+    return { wallMs, time: hybrid.read(wallMs), isFull, diskRoomBytes }
   }
 
   /**
@@ -103,23 +74,23 @@ export class WriteChecks {
     options: CheckOptions,
     cache: CacheBucket | undefined,
   ): RefusalReason | null {
+    const { storage, formats, onClientWrite } = this.#parts
     const { before, merged } = proposed
     const loggedBytes = loggedBytesOf(merged.record?.versions)
     moment.diskRoomBytes -= loggedBytes
     const isShortOfRoom = moment.isFull || moment.diskRoomBytes < 0
     // Recognizing a removal may decode the value, so it is done only where the answer matters.
-    const isRemoval = isShortOfRoom && onlyRemoves(this.#formats, proposed, options.mode ?? options.conflict)
+    const isRemoval = isShortOfRoom && onlyRemoves(formats, proposed, options.mode ?? options.conflict)
     const isRetry = options.intent === 'client' && !merged.stored
-    if (isShortOfRoom && !isRetry && !mergeFitsOnDisk(this.#storage.space, this.#formats, before, merged, isRemoval))
+    if (isShortOfRoom && !isRetry && !mergeFitsOnDisk(storage.space, formats, before, merged, isRemoval))
       return 'storage-full'
     const isOverQuota = moment.isFull && !isRemoval
     const needsMemory = isOverQuota && options.intent !== 'client' && cache === undefined
-    if (needsMemory && !mergeFitsInMemory(this.#storage.space, this.#formats, before, merged, isRemoval))
-      return 'storage-full'
+    if (needsMemory && !mergeFitsInMemory(storage.space, formats, before, merged, isRemoval)) return 'storage-full'
 
     switch (options.intent) {
       case 'client':
-        this.#onClientWrite(loggedBytes)
+        onClientWrite(loggedBytes)
         return this.#whyNotClientWrite(proposed, moment, isOverQuota)
       case 'repair':
         return this.#whyNotRepair(proposed, options)
@@ -129,20 +100,21 @@ export class WriteChecks {
   }
 
   #whyNotClientWrite(proposed: Proposed, moment: Moment, isOverQuota: boolean): RefusalReason | null {
-    const reason = reasonToRefuse(this.#limits, isOverQuota, proposed, moment)
-    if (reason !== 'clock-ahead' || !this.#isClockOff()) return reason
+    const { limits, isClockOff } = this.#parts
+    const reason = reasonToRefuse(limits, isOverQuota, proposed, moment)
+    if (reason !== 'clock-ahead' || !isClockOff()) return reason
     // A replica whose wall clock is wrong cannot check timestamps, so only the other limits apply.
-    return reasonToRefuse(this.#limits, isOverQuota, proposed, { wallMs: Infinity, time: moment.time })
+    return reasonToRefuse(limits, isOverQuota, proposed, { wallMs: Infinity, time: moment.time })
   }
 
   #whyNotRepair(proposed: Proposed, { hasFeed }: CheckOptions): RefusalReason | null {
     // On a full disk, do not record a read's expiry: later reads of the key would wait for that change to be durable.
     // But in a bucket with a feed, nothing else frees the expired version.
-    return !hasFeed && recordsExpiry(this.#formats, proposed) && this.#isDiskFull() ? 'storage-full' : null
+    return !hasFeed && recordsExpiry(this.#parts.formats, proposed) && this.#isDiskFull() ? 'storage-full' : null
   }
 
   #whyNotHandoff({ before, merged }: Proposed, options: CheckOptions, isOverQuota: boolean): RefusalReason | null {
-    if (outgrowsFrames(this.#limits, before, merged)) return 'too-many-siblings'
+    if (outgrowsFrames(this.#parts.limits, before, merged)) return 'too-many-siblings'
     // Hinted handoff must not bypass the storage quota of a full primary.
     if (merged.stored && isOverQuota && !options.isFinalHandoff) return 'storage-full'
     return null
@@ -150,7 +122,7 @@ export class WriteChecks {
 
   /** The size limit for a hint that grows by merging. A hint must fit in one message. */
   get hintBytesMax(): number {
-    return Math.max(MERGED_BYTES_MAX, this.#limits.siblingBytesMax)
+    return Math.max(MERGED_BYTES_MAX, this.#parts.limits.siblingBytesMax)
   }
 
   /**
@@ -167,21 +139,22 @@ export class WriteChecks {
     const merged = mergeIntoRecord(before, held.seen, keyState, conflict)
     const moment = this.moment()
     const reason = this.#whyNotClientWrite({ before, merged, keyState, relaxesLimits }, moment, moment.isFull)
-    return reason ?? priorStateOf({ before, merged, keyState, nowMs: msFromHybrid(moment.time) })
+    return reason ?? priorStateOf({ before, merged, keyState }, msFromHybrid(moment.time))
   }
 
   /** Returns the reason to refuse a hint, or null if it fits on the disk and in the budget of the key's bucket. */
   whyNoHint(name: KeyName, keyState: KeyState): RefusalReason | null {
+    const { storage, evictor } = this.#parts
     const isRemoval = !bringsValue(keyState)
-    const replacesHint = isRemoval && this.#storage.hints.get(name).length > 0
+    const replacesHint = isRemoval && storage.hints.get(name).length > 0
     const heldBytes = replacesHint ? 0 : null
-    if (!this.#storage.space.fitsOnDisk(loggedBytesOf(keyState.versions), heldBytes, isRemoval)) return 'storage-full'
-    return this.#evictor.hasRoomForHint(name, keyState) ? null : 'hints-full'
+    if (!storage.space.fitsOnDisk(loggedBytesOf(keyState.versions), heldBytes, isRemoval)) return 'storage-full'
+    return evictor.hasRoomForHint(name, keyState) ? null : 'hints-full'
   }
 
   #isDiskFull(): boolean {
-    if (!this.#storage.space.isFull) return false
-    const { disk, log } = this.#storage.status.capacity.exceeded
+    if (!this.#parts.storage.space.isFull) return false
+    const { disk, log } = this.#parts.storage.status.capacity.exceeded
     return disk || log
   }
 }

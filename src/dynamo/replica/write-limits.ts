@@ -162,7 +162,7 @@ function bytesOf(versions: readonly Version[]): number {
   return versions.reduce((sum, v) => sum + valueLengthOf(v.content), 0)
 }
 
-const NO_VERSIONS: readonly Version[] = []
+export const NO_VERSIONS: readonly Version[] = []
 
 /** Whether a stored attempt or a token tombstone used the same idempotency key with a different body. */
 function hasIdempotencyMismatch(version: Version, { versions, tokenTombstones }: KeyRecord): boolean {

@@ -14,6 +14,7 @@ import { contextOf, type KeyRecord, type Merged } from '../../core/causality/rec
 import type { Version } from '../../core/causality/version.ts'
 import { holds, type KeyState } from '../../core/causality/key-state.ts'
 import { invariant } from '../../errors.ts'
+import { NO_VERSIONS, type Proposed } from './write-limits.ts'
 
 /** What a write found on a replica. */
 export interface PriorState {
@@ -40,10 +41,7 @@ export interface Written extends PriorState {
   readonly resyncing?: boolean | undefined
 }
 
-interface MergedWrite {
-  readonly before: KeyRecord | undefined
-  readonly merged: Merged
-  readonly keyState: KeyState
+interface MergedWrite extends Proposed {
   /** The partition clock before the merge. */
   readonly clock: DotSet
   readonly nowMs: number
@@ -55,7 +53,7 @@ export function writtenOf(
   { durable, returnContext }: { readonly durable: boolean; readonly returnContext: boolean },
 ): Written {
   const context = returnContext && !bootstrapping ? contextForWriter(merged, keyState, clock) : null
-  const { hadLiveValue, siblings } = priorStateOf({ before, merged, keyState, nowMs })
+  const { hadLiveValue, siblings } = priorStateOf({ before, merged, keyState }, nowMs)
   return {
     type: 'written',
     stored: merged.stored,
@@ -80,19 +78,12 @@ function contextForWriter({ record, refused }: Merged, keyState: KeyState, clock
   return contextOf(record, clock)
 }
 
-export function priorStateOf({
-  before,
-  merged,
-  keyState,
-  nowMs,
-}: Pick<MergedWrite, 'before' | 'merged' | 'keyState' | 'nowMs'>): PriorState {
+export function priorStateOf({ before, merged, keyState }: Proposed, nowMs: number): PriorState {
   return {
     hadLiveValue: before !== undefined && hasOtherLiveVersion(before, keyState, nowMs),
     siblings: liveOf(merged.record?.versions ?? NO_VERSIONS, nowMs).length,
   }
 }
-
-const NO_VERSIONS: readonly Version[] = []
 
 function hasOtherTokenTombstones({ tokenTombstones }: KeyRecord, keyState: KeyState): boolean {
   return (

@@ -46,6 +46,7 @@ export class ClocksAtLoss {
     return loss ? (loss.clocks.get(partition) ?? NOTHING) : now
   }
 
+  /** Drops the copies once the corruption has been resolved. */
   clear(): void {
     this.#losses = []
   }

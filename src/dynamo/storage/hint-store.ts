@@ -21,19 +21,13 @@ import { ownedBytes, ownedText } from '../../owned.ts'
 import type { Lsn, StoredHint } from './format/entries.ts'
 import { keptTail } from './memtable/value-tails.ts'
 
-export interface Hint extends KeyName {
-  readonly target: string
-  readonly conflict: Conflict
+export interface Hint extends Omit<StoredHint, 'keyState' | 'order'> {
   readonly keyState: KeyState
   /**
    * The dots of the versions that later writes superseded within this hint. The target counts these dots as received,
    * as if each write had arrived separately, because every primary replica may have missed them.
    */
   readonly mergedAway: DotSet
-  /** Changes whenever something is merged into the hint. */
-  readonly revision: number
-  /** The wall-clock time at which the hint's first write was stored. */
-  readonly sinceMs: number
   /** The hint's size as counted against the budget. */
   readonly bytes: number
   /** The hint's position in the target's queue. Pass it to `next` to continue after this hint. */
@@ -53,7 +47,7 @@ export interface HintStats {
 
 /** How the store's changes become durable; set by `Storage`. */
 export interface HintWal {
-  readonly nextLsn: Lsn
+  nextLsn(): Lsn
   /** The dots that this node has received as a primary replica. Anti-entropy passes them on, so hints omit them. */
   clockOf(partition: PartitionId): DotSet
   hint(hint: StoredHint): Lsn
@@ -224,7 +218,7 @@ export class HintStore {
       conflict,
       keyState: ownedKeyState(bytes),
       mergedAway,
-      revision: wal.nextLsn,
+      revision: wal.nextLsn(),
       sinceMs: held?.sinceMs ?? Math.max(0, Math.floor(this.#now())),
       order: held?.order ?? this.#order + 1,
     }
@@ -262,16 +256,12 @@ export class HintStore {
 
   /** Whether any hint may hold a version from `last` or an earlier actor. */
   holdsUpTo(last: Actor): boolean {
-    for (const { hints } of this.#queues.values())
-      for (const hint of hints.values()) if ((this.#lowestActor.get(hint) ?? NONE_RETIRED) <= last) return true
-    return false
+    return this.all().some((hint) => (this.#lowestActor.get(hint) ?? NONE_RETIRED) <= last)
   }
 
   /** The buckets that have hints. */
   buckets(): Set<string> {
-    const buckets = new Set<string>()
-    for (const { hints } of this.#queues.values()) for (const { bucket } of hints.values()) buckets.add(bucket)
-    return buckets
+    return new Set(this.all().map(({ bucket }) => bucket))
   }
 
   /** Whether any hint is for a key of this bucket. */
@@ -315,13 +305,9 @@ export class HintStore {
   stats(): HintStats {
     const perTarget = this.targets().map((target) => {
       const { hints, bytes } = this.#queues.get(target) as Queue
-      let oldestMs = Infinity
       // The first hint in the queue is the oldest, unless the wall clock was set back.
-      for (const hint of hints.values()) {
-        oldestMs = hint.sinceMs
-        break
-      }
-      return { target, count: hints.size, bytes, oldestMs }
+      const [oldest] = hints.values()
+      return { target, count: hints.size, bytes, oldestMs: oldest?.sinceMs ?? Infinity }
     })
     return { count: this.#count, bytes: this.#bytes, perTarget }
   }
@@ -380,7 +366,7 @@ export class HintStore {
   }
 
   /** Iterates over all hints for a checkpoint. The store may change between steps. */
-  *all(): IterableIterator<StoredHint> {
+  *all(): Generator<StoredHint> {
     for (const { hints } of this.#queues.values()) yield* hints.values()
   }
 
@@ -391,17 +377,6 @@ export class HintStore {
 }
 
 function decoded(hint: StoredHint): Hint {
-  return {
-    target: hint.target,
-    partition: hint.partition,
-    bucket: hint.bucket,
-    key: hint.key,
-    conflict: hint.conflict,
-    keyState: decodeKeyState(hint.keyState),
-    mergedAway: hint.mergedAway,
-    revision: hint.revision,
-    sinceMs: hint.sinceMs,
-    bytes: sizeOf(hint),
-    position: hint.order,
-  }
+  const { keyState, order, ...common } = hint
+  return { ...common, keyState: decodeKeyState(keyState), bytes: sizeOf(hint), position: order }
 }

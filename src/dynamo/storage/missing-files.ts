@@ -3,25 +3,18 @@
 // and the repair of value files. Until that has ended, a start would find the directory damaged.
 
 import { reportIfBug } from '../../errors.ts'
-import { type Clock, sleep } from '../../support/ports/clock.ts'
+import { sleep } from '../../support/ports/clock.ts'
 import type { FileWatch, WriteObstacle } from '../../support/ports/disk.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
-import type { CheckpointScheduler } from './checkpoints/checkpoint-scheduler.ts'
+import type { FileCompactionOptions } from './file-compaction.ts'
 import type { Lsn } from './format/entries.ts'
 import { numberOf } from './format/file-header.ts'
-import type { MeteredDisk } from './space/metered-disk.ts'
 import { isNoSpace } from './space/no-space.ts'
-import type { ValueStore } from './values/value-store.ts'
-import { SPACE_RETRY_MS, type WriteAheadLog } from './wal/wal.ts'
+import { SPACE_RETRY_MS } from './wal/wal.ts'
 
-export interface MissingFilesOptions {
-  readonly clock: Clock
+export interface MissingFilesOptions extends FileCompactionOptions {
   readonly logger: Logger
   readonly watch: FileWatch
-  readonly disk: MeteredDisk
-  readonly wal: WriteAheadLog
-  readonly checkpoints: CheckpointScheduler
-  readonly values: ValueStore
   /** Adds an entry to the WAL that changes nothing. */
   readonly logNoOp: () => Lsn
 }

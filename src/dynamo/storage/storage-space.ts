@@ -2,12 +2,9 @@
 // wait so that the WAL, the checkpoints or the value files can catch up. `Storage` applies every change that it is
 // given, so a writer asks here first. `space/disk-budget.ts` and `space/memory-budget.ts` do the accounting.
 
-import type { Clock } from '../../support/ports/clock.ts'
-import type { Capacity } from './space/capacity.ts'
+import type { Capacity, CapacityOptions } from './space/capacity.ts'
 import type { CheckpointScheduler } from './checkpoints/checkpoint-scheduler.ts'
-import type { DiskBudget } from './space/disk-budget.ts'
 import { INDEX_BYTES_PER_KEY } from './memtable/index-page.ts'
-import type { MemoryBudget } from './space/memory-budget.ts'
 import type { StorageState } from './storage-state.ts'
 import type { ValueStore } from './values/value-store.ts'
 import type { WriteAheadLog } from './wal/wal.ts'
@@ -37,61 +34,45 @@ export interface FileWriters {
   readonly values: () => ValueStore | null
 }
 
-export interface StorageSpaceOptions {
-  readonly clock: Clock
+export interface StorageSpaceOptions extends Pick<CapacityOptions, 'clock' | 'memory' | 'disk' | 'pendingBytesMax'> {
   readonly state: StorageState
   readonly capacity: Capacity
-  readonly memory: MemoryBudget
-  /** Null for an in-memory storage. */
-  readonly disk: DiskBudget | null
   readonly writers: FileWriters
-  readonly pendingBytesMax: number
 }
 
 export class StorageSpace {
-  readonly #clock: Clock
-  readonly #state: StorageState
-  readonly #capacity: Capacity
-  readonly #memory: MemoryBudget
-  readonly #disk: DiskBudget | null
-  readonly #writers: FileWriters
-  readonly #pendingBytesMax: number
+  readonly #options: StorageSpaceOptions
 
   constructor(options: StorageSpaceOptions) {
-    this.#clock = options.clock
-    this.#state = options.state
-    this.#capacity = options.capacity
-    this.#memory = options.memory
-    this.#disk = options.disk
-    this.#writers = options.writers
-    this.#pendingBytesMax = options.pendingBytesMax
+    this.#options = options
   }
 
   /** Whether new data must be refused: a budget is used up, or the disk is full or does not keep up. */
   get isFull(): boolean {
-    return this.#capacity.check()
+    return this.#options.capacity.check()
   }
 
   /** See `Capacity.wasFull`. */
   get wasFull(): boolean {
-    return this.#capacity.wasFull
+    return this.#options.capacity.wasFull
   }
 
   /** See `MemoryBudget.freeBytes`. */
   get freeMemoryBytes(): number {
-    return this.#memory.freeBytes
+    return this.#options.memory.freeBytes
   }
 
   /** See `MemoryBudget.hasRoomForRepair`. */
   hasMemoryForRepair(tombstoneBytes: number = 0): boolean {
-    const { memtable, hints } = this.#state
+    const { clock, state, memory } = this.#options
+    const { memtable, hints } = state
     if (memtable.addressesUsed >= 1) return false
-    return this.#memory.hasRoomForRepair(this.#clock.monotonic(), hints.bytes, tombstoneBytes)
+    return memory.hasRoomForRepair(clock.monotonic(), hints.bytes, tombstoneBytes)
   }
 
   /** The most new data that the disk can take. Unlike `isFull` it applies to every writer, repair included. */
   get diskRoomBytes(): number {
-    return this.#disk?.roomBytes ?? Infinity
+    return this.#options.disk?.roomBytes ?? Infinity
   }
 
   /**
@@ -99,10 +80,10 @@ export class StorageSpace {
    * it frees nothing. Values in files count for neither. A delete that frees something needs no room.
    */
   fitsOnDisk(bytes: number, heldBytes: number | null, isRemoval: boolean, isFromSync: boolean = false): boolean {
-    const disk = this.#disk
+    const { clock, disk } = this.#options
     if (disk === null) return true
     if (this.isQueueFull) return false
-    disk.refresh(this.#clock.monotonic())
+    disk.refresh(clock.monotonic())
     if (bytes <= disk.roomBytes) return true
 
     // From here on, the change would take space from the reserve.
@@ -120,7 +101,7 @@ export class StorageSpace {
 
   /** Whether checkpoints need all that is left of the reserve. */
   get isReserveSpent(): boolean {
-    const isCheckpointing = this.#writers.checkpoints()?.isBusy === true
+    const isCheckpointing = this.#options.writers.checkpoints()?.isBusy === true
     return isCheckpointing && !this.hasRoomForPurges
   }
 
@@ -128,31 +109,31 @@ export class StorageSpace {
   get hasRoomForPurges(): boolean {
     // The removals of a sync may use the largest share of the reserve.
     const isFromSync = true
-    return this.#disk?.hasRoomForRemoval(0, isFromSync) ?? true
+    return this.#options.disk?.hasRoomForRemoval(0, isFromSync) ?? true
   }
 
   /** A promise that writers should await while the checkpoints of a nearly full disk are behind. Otherwise null. */
   get checkpointLag(): Promise<void> | null {
-    return this.#writers.checkpoints()?.lag ?? null
+    return this.#options.writers.checkpoints()?.lag ?? null
   }
 
   /** A promise that writers should await while values arrive faster than they move to disk. Otherwise null. */
   get spillLag(): Promise<void> | null {
-    return this.#writers.values()?.spiller.lag ?? null
+    return this.#options.writers.values()?.spiller.lag ?? null
   }
 
   /** Whether the WAL lags so far that even writes without an fsync must wait, or they would fill its queue. */
   get isBacklogged(): boolean {
-    return this.#pendingBytes > BACKLOGGED_SHARE * this.#pendingBytesMax
+    return this.#pendingBytes > BACKLOGGED_SHARE * this.#options.pendingBytesMax
   }
 
   /** Whether so much waits for the disk that no record or hint may change, not even by a delete. */
   get isQueueFull(): boolean {
-    return this.#pendingBytes > QUEUE_FULL_SHARE * this.#pendingBytesMax
+    return this.#pendingBytes > QUEUE_FULL_SHARE * this.#options.pendingBytesMax
   }
 
   get #pendingBytes(): number {
-    return this.#writers.wal()?.pendingBytes ?? 0
+    return this.#options.writers.wal()?.pendingBytes ?? 0
   }
 
   /**
@@ -160,14 +141,14 @@ export class StorageSpace {
    * so that their WAL entries cannot fill the disk.
    */
   async reclaimed(): Promise<void> {
-    const wal = this.#writers.wal()
+    const wal = this.#options.writers.wal()
     if (wal && this.diskRoomBytes < 0) await wal.synced(wal.lastLsn)
     while (this.checkpointLag) await this.checkpointLag
   }
 
   /** Call after removing much data. Starts the checkpoints that give its disk space back, if they would free enough. */
   reclaimDisk(): void {
-    this.#writers.checkpoints()?.reclaim()
+    this.#options.writers.checkpoints()?.reclaim()
   }
 
   /**
@@ -180,18 +161,18 @@ export class StorageSpace {
 
   /** The size below which eviction and spilling keep `liveBytes`. */
   get targetBytes(): number {
-    return Math.min(this.#memory.dataBytesTarget, EVICTABLE_BYTES_MAX)
+    return Math.min(this.#options.memory.dataBytesTarget, EVICTABLE_BYTES_MAX)
   }
 
   /** The memory that the live data takes. Where the process's memory is sampled, hints count as its overhead. */
   get liveBytes(): number {
-    const { memtable, hints } = this.#state
-    if (!this.#memory.isSampled) return memtable.totalBytes + hints.bytes
+    const { memtable, hints } = this.#options.state
+    if (!this.#options.memory.isSampled) return memtable.totalBytes + hints.bytes
     return memtable.totalBytes * ALLOCATED_PER_BYTE + memtable.totalKeys * INDEX_BYTES_PER_KEY
   }
 
   /** While `canEvict` holds, memory does not make the storage full, and the caller must keep `spareBytes` positive. */
   allowEviction(canEvict: () => boolean): void {
-    this.#memory.canEvict = canEvict
+    this.#options.memory.canEvict = canEvict
   }
 }

@@ -24,10 +24,10 @@ export class StorageState implements EntryTarget {
   readonly memtable: PackedMemtable
   readonly catalog: Map<string, Uint8Array> = new Map()
   readonly hints: HintStore
+  readonly atLoss: ClocksAtLoss = new ClocksAtLoss()
   /** If set, recovery leaves out the records of the other partitions. */
   loadsRecordsOf: ((partition: PartitionId) => boolean) | null = null
   readonly #clocks = new PartitionMap<DotSet>()
-  readonly #atLoss = new ClocksAtLoss()
 
   constructor(hints: HintStore, deadBytesMin = 0, largeBytes: number = Infinity) {
     this.hints = hints
@@ -89,23 +89,10 @@ export class StorageState implements EntryTarget {
    * matches its records at this point; only those clocks are copied.
    */
   noteLoss(last: Lsn, isClockConsistent: (partition: PartitionId) => boolean): void {
-    this.#atLoss.note(last, () => {
+    this.atLoss.note(last, () => {
       const consistent = this.#clocks.ids().filter(isClockConsistent)
       return new Map(consistent.map((partition) => [partition, this.clockOf(partition).clone()]))
     })
-  }
-
-  /**
-   * The clock that supplies the causal context of a record last written at `lsn`. It is `clock`, the current one,
-   * unless a WAL gap follows `lsn`.
-   */
-  clockFor(partition: PartitionId, lsn: Lsn, clock: DotSet): DotSet {
-    return this.#atLoss.clockFor(partition, lsn, clock)
-  }
-
-  /** Drops the copies of the clocks once the corruption has been resolved. */
-  forgetLosses(): void {
-    this.#atLoss.clear()
   }
 
   replaceClock(partition: PartitionId, clock: DotSet): void {
@@ -133,7 +120,7 @@ export class StorageState implements EntryTarget {
       return
     }
     // After a gap the clock lacks the dots from the lost entries, so the record must carry its own context.
-    const kept = seen !== null && this.#atLoss.hasGaps ? withPast(record, seen, received) : withTail(record)
+    const kept = seen !== null && this.atLoss.hasGaps ? withPast(record, seen, received) : withTail(record)
     this.memtable.put(partition, bucket, key, kept, lsn)
   }
 

@@ -190,11 +190,8 @@ export class Storage {
     }
     this.space = new StorageSpace({ clock, state, capacity, memory, disk, writers, pendingBytesMax })
     this.status = new StorageStatus(state, capacity, writers)
-    const nextLsn = (): Lsn => this.lastLsn + 1
     state.hints.attach({
-      get nextLsn() {
-        return nextLsn()
-      },
+      nextLsn: () => this.lastLsn + 1,
       clockOf: (partition) => state.clockOf(partition),
       hint: (hint) => this.#logged((sink) => encodeHintEntry(sink, hint)),
       hintRemoved: (target, address) => this.#logged((sink) => encodeHintRemovedEntry(sink, target, address)),
@@ -281,7 +278,7 @@ export class Storage {
       logger,
       wal: storage.#wal,
       files: recovered.files,
-      corruptedFiles: recovered.toQuarantine,
+      corrupted: recovered.toQuarantine,
       segmentBytesMax: options.segmentBytesMax,
       checkpointBytesMin: Math.min(options.checkpointBytesMin, budget.size * WAL_SHARE_MAX),
       memoryBytesMax: options.bytesMax,
@@ -390,7 +387,7 @@ export class Storage {
    * except after corruption (see `clocks-at-loss.ts`).
    */
   clockFor(partition: PartitionId, lsn: Lsn, clock: DotSet): DotSet {
-    return this.#state.clockFor(partition, lsn, clock)
+    return this.#state.atLoss.clockFor(partition, lsn, clock)
   }
 
   /**
@@ -563,7 +560,7 @@ export class Storage {
    */
   async quarantineDone(): Promise<void> {
     await this.#checkpoints?.replaceCorrupted()
-    this.#state.forgetLosses()
+    this.#state.atLoss.clear()
   }
 
   /**

@@ -27,21 +27,19 @@ export function removableAtMs({ versions: [version] }: KeyRecord): number {
   return Math.max(writtenAtMs, expiresAtMs ?? Infinity)
 }
 
+type Remove = (partition: PartitionId, entry: MemtableEntry, record: KeyRecord) => void
+
 export class ExpirySweep {
   readonly #memtable: Memtable
   readonly #bucket: string
-  readonly #remove: (partition: PartitionId, entry: MemtableEntry, record: KeyRecord) => void
+  readonly #remove: Remove
   readonly #dueAtMs = new Map<PartitionId, number>()
   /** A lower bound on the times in `#dueAtMs`, except while a pass is under way. */
   #earliestMs = Infinity
   #pass: Iterator<number> | null = null
   #removableByMs = 0
 
-  constructor(
-    memtable: Memtable,
-    bucket: string,
-    remove: (partition: PartitionId, entry: MemtableEntry, record: KeyRecord) => void,
-  ) {
+  constructor(memtable: Memtable, bucket: string, remove: Remove) {
     this.#memtable = memtable
     this.#bucket = bucket
     this.#remove = remove

@@ -55,12 +55,7 @@ class CheckpointVerifier implements EntryTarget {
   readonly #target: EntryTarget
   readonly #units: Units
   readonly #entries = new EntryReader()
-  readonly #counts: { -readonly [K in keyof CheckpointCounts]: number } = {
-    records: 0,
-    clocks: 0,
-    catalog: 0,
-    hints: 0,
-  }
+  readonly #counts: CheckpointCounts = { records: 0, clocks: 0, catalog: 0, hints: 0 }
   #footer: CheckpointFooter | null = null
   #chain = 0
   #chainBefore = 0

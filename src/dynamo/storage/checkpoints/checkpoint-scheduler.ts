@@ -5,14 +5,11 @@
 import type { PartitionId } from '../../../core/ring/partition.ts'
 import { messageOf, QuorateError, race, reportIfBug } from '../../../errors.ts'
 import type { Clock } from '../../../support/ports/clock.ts'
-import type { Disk } from '../../../support/ports/disk.ts'
 import type { Logger } from '../../../support/telemetry/log.ts'
 import { writeCheckpoint } from './checkpoint-writer.ts'
-import { CheckpointFiles, type HeldCheckpoint } from './checkpoint-files.ts'
+import { CheckpointFiles, type CheckpointFilesOptions, type HeldCheckpoint } from './checkpoint-files.ts'
 import { CheckpointThrottle } from './checkpoint-throttle.ts'
 import { RESERVE_SHARE, type DiskBudget } from '../space/disk-budget.ts'
-import type { StoredFile } from '../directory/inventory.ts'
-import type { WriteAheadLog } from '../wal/wal.ts'
 import { isNoSpace, NoSpaceError } from '../space/no-space.ts'
 import type { WalStart } from '../wal/segments.ts'
 import type { StorageState } from '../storage-state.ts'
@@ -59,15 +56,10 @@ const NO_SPACE_RETRY_MS = { min: 1000, max: 30_000 }
  */
 const REWRITE_SYNC_BYTES_MIN = 16 << 10
 
-export interface CheckpointsOptions {
-  readonly disk: Disk
+export interface CheckpointsOptions extends CheckpointFilesOptions {
   readonly clock: Clock
   readonly state: StorageState
-  readonly wal: WriteAheadLog
   readonly logger: Logger
-  /** The files that recovery found. */
-  readonly files: readonly StoredFile[]
-  readonly corruptedFiles: ReadonlySet<string>
   readonly segmentBytesMax: number
   readonly checkpointBytesMin: number
   readonly memoryBytesMax: number
@@ -112,10 +104,9 @@ export class CheckpointScheduler {
   #largest = { bytes: 0, loggedBytes: Infinity }
 
   constructor(options: CheckpointsOptions) {
-    const { disk, wal, files, corruptedFiles: corrupted } = options
     this.#options = options
-    this.#files = new CheckpointFiles({ disk, wal, files, corrupted })
-    this.#throttle = new CheckpointThrottle(wal)
+    this.#files = new CheckpointFiles(options)
+    this.#throttle = new CheckpointThrottle(options.wal)
     this.#metadataBytes = options.state.bytesBesideRecords
     this.#peakBytes = this.bytes
   }

@@ -140,7 +140,7 @@ async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolea
 }
 
 class Blocks {
-  readonly counts: { -readonly [K in keyof CheckpointCounts]: number } = { records: 0, clocks: 0, catalog: 0, hints: 0 }
+  readonly counts: CheckpointCounts = { records: 0, clocks: 0, catalog: 0, hints: 0 }
   readonly frame: FrameBuilder
   readonly #work: CheckpointWork
   readonly #file: DiskFile

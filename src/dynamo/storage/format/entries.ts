@@ -25,6 +25,7 @@ export interface StoredHint extends KeyName {
   readonly mergedAway: DotSet
   /** The LSN of the hint's latest change. */
   readonly revision: number
+  /** The wall-clock time at which the hint's first write was stored. */
   readonly sinceMs: number
   /** The position in the target's queue, oldest first. It is kept when later writes are merged in. */
   readonly order: number
@@ -41,18 +42,13 @@ export type Entry =
   | ({ readonly type: 'footer' } & CheckpointFooter)
 
 /** The last entry of a checkpoint: the expected entry counts, and a checksum chained over all earlier frames. */
-export interface CheckpointFooter extends CheckpointCounts {
+export interface CheckpointFooter extends Readonly<CheckpointCounts> {
   readonly chain: number
   /** The highest LSN that the checkpoint may contain. */
   readonly through: Lsn
 }
 
-export interface CheckpointCounts {
-  readonly records: number
-  readonly clocks: number
-  readonly catalog: number
-  readonly hints: number
-}
+export type CheckpointCounts = Record<'records' | 'clocks' | 'catalog' | 'hints', number>
 
 // These codes are part of the on-disk format. Add new ones, but never change or reuse one.
 export const CODE = {

@@ -21,12 +21,8 @@ const OLD_HEADER_BYTES = 64
  */
 export const COUNTED_MAX: number = 2 ** 52
 
-export type FileKind = 'segment' | 'checkpoint' | 'manifest'
-
-const MAGIC = { segment: 'QUORATEL', checkpoint: 'QUORATEC', manifest: 'QUORATEM' } as const satisfies Record<
-  FileKind,
-  string
->
+const MAGIC = { segment: 'QUORATEL', checkpoint: 'QUORATEC', manifest: 'QUORATEM' } as const
+export type FileKind = keyof typeof MAGIC
 
 /** Which storage a file belongs to. */
 export interface StorageKeys {

@@ -6,16 +6,12 @@ import { crc32 } from 'node:zlib'
 import { QuorateError, reportIfBug } from '../../../errors.ts'
 import type { DiskFile } from '../../../support/ports/disk.ts'
 import { COUNTED_MAX } from './file-header.ts'
-import { FRAME_HEADER_BYTES, FRAME_MAGIC, type FrameKind } from './frames.ts'
-import type { Lsn } from './entries.ts'
+import { FRAME_HEADER_BYTES, FRAME_MAGIC, type FrameKind, type FramePlace } from './frames.ts'
 
-export interface DiskFrame {
+export interface DiskFrame extends FramePlace {
   readonly offset: number
   /** The frame's size, including its header. */
   readonly bytes: number
-  readonly sequence: number
-  readonly firstLsn: Lsn
-  readonly count: number
   /** The header's checksum. A checkpoint's footer chains these to verify the file as a whole. */
   readonly headerCrc: number
   /** Aliases the read buffer. */
@@ -107,15 +103,8 @@ export class DiskFrameReader {
     const sequence = readNumber(window, from + 12)
     const firstLsn = readNumber(window, from + 20)
     if (Math.max(sequence, firstLsn) > COUNTED_MAX) return null
-    return {
-      offset: at,
-      bytes,
-      sequence,
-      firstLsn,
-      count: window.readUInt32LE(from + 28),
-      headerCrc,
-      body,
-    }
+    const count = window.readUInt32LE(from + 28)
+    return { offset: at, bytes, sequence, firstLsn, count, headerCrc, body }
   }
 
   async #nextMagic(from: number): Promise<number> {

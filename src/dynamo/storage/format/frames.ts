@@ -173,7 +173,7 @@ async function checksumInSlices(
   return { bytes, crc }
 }
 
-interface FramePlace {
+export interface FramePlace {
   readonly sequence: number
   readonly firstLsn: Lsn
   readonly count: number

@@ -35,6 +35,13 @@ export type Fetched = Uint8Array | 'lost' | 'replaced' | 'unknown' | 'expired'
  */
 export type DamagePolicy = 'none' | 'best-effort' | 'exhaustive' | 'conclusive'
 
+const RETURNED_AS_LOST: Readonly<Record<DamagePolicy, readonly Fetched[]>> = {
+  none: ['lost'],
+  'best-effort': ['lost', 'replaced', 'unknown'],
+  exhaustive: ['lost', 'replaced'],
+  conclusive: ['lost'],
+}
+
 export class ValueReader {
   reads = 0
   /** The number of reads that failed. */
@@ -124,20 +131,8 @@ export class ValueReader {
     const fetched = damagePolicy === 'none' ? 'lost' : await this.fetchCopy({ name, dot: version.dot, ref })
     if (typeof fetched !== 'string') return withValue(version, fetched)
     if (fetched === 'expired') return expiryMarkerOf(version)
-    if (!mayReturnAsLost(fetched, damagePolicy))
+    if (!RETURNED_AS_LOST[damagePolicy].includes(fetched))
       throw new QuorateError('storage-damaged', 'a value is damaged, and no other replica has supplied it')
     return withValue(version, { ...ref, file: NO_FILE, offset: 0 })
-  }
-}
-
-function mayReturnAsLost(fetched: 'lost' | 'replaced' | 'unknown', damagePolicy: DamagePolicy): boolean {
-  switch (damagePolicy) {
-    case 'none':
-    case 'best-effort':
-      return true
-    case 'exhaustive':
-      return fetched !== 'unknown'
-    case 'conclusive':
-      return fetched === 'lost'
   }
 }

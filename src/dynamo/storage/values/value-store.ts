@@ -30,48 +30,32 @@ export const DEFAULT_VALUE_LIMITS = {
 }
 export type ValueLimits = Readonly<typeof DEFAULT_VALUE_LIMITS>
 
-export interface ValueStats {
+export const NO_VALUE_STATS = {
   /** The number and size of the live values in files. */
-  readonly values: number
-  readonly liveBytes: number
-  /** The bytes of the files that are not live, which compaction has yet to free. */
-  readonly deadBytes: number
-  readonly files: number
-  /** The values that can neither be read nor fetched from a peer at present. */
-  readonly unreadable: number
-  /** The damaged files that still hold live values. Lost values without a file count as one. */
-  readonly damagedFiles: number
-  // The remaining fields count from startup.
-  /** The requests for a full-speed scrub. One is finished after a whole pass and an attempt to repair what it found. */
-  readonly scrubsRequested: number
-  readonly scrubsFinished: number
-  /** Values loaded for clients and peers. */
-  readonly reads: number
-  readonly spilledBytes: number
-  readonly compactedBytes: number
-  readonly scrubbedBytes: number
-  /** Reads, including the scrub's, that failed or did not match their checksum. */
-  readonly corrupt: number
-  /** Damaged values that were replaced by a peer's copy. */
-  readonly repaired: number
-}
-
-export const NO_VALUE_STATS: ValueStats = {
   values: 0,
   liveBytes: 0,
+  /** The bytes of the files that are not live, which compaction has yet to free. */
   deadBytes: 0,
   files: 0,
+  /** The values that can neither be read nor fetched from a peer at present. */
   unreadable: 0,
+  /** The damaged files that still hold live values. Lost values without a file count as one. */
+  damagedFiles: 0,
+  // The remaining fields count from startup.
+  /** The requests for a full-speed scrub. One is finished after a whole pass and an attempt to repair what it found. */
+  scrubsRequested: 0,
+  scrubsFinished: 0,
+  /** Values loaded for clients and peers. */
   reads: 0,
   spilledBytes: 0,
   compactedBytes: 0,
   scrubbedBytes: 0,
+  /** Reads, including the scrub's, that failed or did not match their checksum. */
   corrupt: 0,
+  /** Damaged values that were replaced by a peer's copy. */
   repaired: 0,
-  damagedFiles: 0,
-  scrubsRequested: 0,
-  scrubsFinished: 0,
 }
+export type ValueStats = Readonly<typeof NO_VALUE_STATS>
 
 export interface ValueStoreOptions
   extends

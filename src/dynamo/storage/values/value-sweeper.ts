@@ -20,24 +20,20 @@ import type { DiskBudget } from '../space/disk-budget.ts'
 import type { RecordTest } from '../memtable/memtable.ts'
 import { isNoSpace } from '../space/no-space.ts'
 import { refsOf } from '../memtable/references.ts'
-import type { StorageState } from '../storage-state.ts'
 import type { Appender, ValueFile, ValueFiles } from './value-files.ts'
-import type { Move, ValueMover } from './value-mover.ts'
+import type { Move } from './value-mover.ts'
 import type { Located, ValueReader } from './value-reader.ts'
-import type { SpillerOptions, ValueDestination, ValueSpiller } from './value-spiller.ts'
+import type { SpillerOptions, ValueSpiller } from './value-spiller.ts'
 import type { WriteAheadLog } from '../wal/wal.ts'
 
-export interface SweeperOptions extends Pick<SpillerOptions, 'diskSpareBytes'> {
+export interface SweeperOptions extends Pick<SpillerOptions, 'state' | 'mover' | 'placeOf' | 'diskSpareBytes'> {
   readonly clock: Clock
   readonly random: Random
-  readonly state: StorageState
   readonly wal: WriteAheadLog
   readonly disk: DiskBudget
   readonly files: ValueFiles
-  readonly mover: ValueMover
   readonly reader: ValueReader
   readonly spiller: ValueSpiller
-  readonly placeOf: (bucket: string) => ValueDestination
 }
 
 /** Compaction is due when the dead bytes exceed a limit that follows from these. */
