@@ -5,6 +5,8 @@
 import type { Clock } from '../../support/ports/clock.ts'
 
 export class SteadyTime {
+  /** The latest time at which the clock was confirmed. It is later than `now` after a step back. */
+  peakMs = 0
   readonly #clock: Pick<Clock, 'now' | 'monotonic'>
   readonly #toleranceMs: number
   readonly #holdMs: number
@@ -12,7 +14,6 @@ export class SteadyTime {
   #offsetMs: number
   /** The monotonic time at which the wall clock last agreed with that offset. */
   #agreedAt: number
-  #peakMs = 0
 
   /** A forward change of more than `toleranceMs` between two readings is a step; it is accepted after `holdMs`. */
   constructor(clock: Pick<Clock, 'now' | 'monotonic'>, toleranceMs: number, holdMs: number) {
@@ -37,11 +38,6 @@ export class SteadyTime {
   /** Reads the clocks and updates `peakMs`. Call it regularly, so that slow drift is not mistaken for a step. */
   tick(isClockConfirmed: boolean): void {
     const nowMs = this.now()
-    if (isClockConfirmed) this.#peakMs = Math.max(this.#peakMs, nowMs)
-  }
-
-  /** The latest time at which the clock was confirmed. It is later than `now` after a step back. */
-  get peakMs(): number {
-    return this.#peakMs
+    if (isClockConfirmed) this.peakMs = Math.max(this.peakMs, nowMs)
   }
 }

@@ -91,16 +91,12 @@ const PARTITIONS_PER_SYNC = 32
 const ALL_LEAVES = { first: 0, last: LEAVES - 1 }
 
 export class TombstoneGc {
+  purged = 0
   readonly #deps: TombstoneGcDeps
-  #purged = 0
   #last: Promise<void> = Promise.resolve()
 
   constructor(deps: TombstoneGcDeps) {
     this.#deps = deps
-  }
-
-  get purged(): number {
-    return this.#purged
   }
 
   /**
@@ -283,7 +279,7 @@ export class TombstoneGc {
     const pruned = rules.hasRegisters
       ? this.#pruneRegister(entry, partition, rules)
       : replica.maintenance.prune(entry, partition, rules)
-    this.#purged += pruned.purged
+    this.purged += pruned.purged
     if (pruned.unrecordedAtMs !== undefined)
       onUnrecordedExpiry?.({ partition, bucket: entry.bucket, key: entry.key }, steadyNow() - pruned.unrecordedAtMs)
     pass.due.note(leaf, pruned.againAtMs)

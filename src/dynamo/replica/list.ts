@@ -78,6 +78,8 @@ export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: n
 class HashOrderScan {
   /** Adds the values to the listed keys. Null if the request asks for no values. */
   readonly lines: ScanLines | null
+  /** Set if the member table or the bucket's settings have differed from the request's at any time. */
+  refusal: Refused | null
   readonly #deps: ListDeps
   readonly #request: ScanRequest
   readonly #budgetMs: number
@@ -95,7 +97,6 @@ class HashOrderScan {
   readonly #resyncing: PartitionId[] = []
   /** Where the page ends, if that is before the end of the requested partitions. */
   #end: ListPosition | null = null
-  #refusal: Refused | null
   #recordsSincePause = 0
   #isLate = false
 
@@ -111,13 +112,8 @@ class HashOrderScan {
     this.#nowMs = msFromHybrid(hybrid.read(clock.now()))
     this.lines = request.linesOf ? new ScanLines(deps, request, this.#settings.conflict, this.#nowMs) : null
     this.#prefix = Buffer.from(request.prefix)
-    this.#refusal = refusalOf(clusterView(), request)
-    this.#indexed = this.#refusal === null ? fewWithPrefix(deps, request) : null
-  }
-
-  /** Set if the member table or the bucket's settings have differed from the request's at any time. */
-  get refusal(): Refused | null {
-    return this.#refusal
+    this.refusal = refusalOf(clusterView(), request)
+    this.#indexed = this.refusal === null ? fewWithPrefix(deps, request) : null
   }
 
   get reply(): ScanReply {
@@ -140,7 +136,7 @@ class HashOrderScan {
     const { clock, clusterView } = this.#deps
     await sleep(clock, 0)
     this.#recordsSincePause = 0
-    this.#refusal ??= refusalOf(clusterView(), this.#request)
+    this.refusal ??= refusalOf(clusterView(), this.#request)
     this.#isLate = clock.monotonic() - this.#startedAt > this.#budgetMs * BUDGET_SHARE
   }
 
@@ -148,7 +144,7 @@ class HashOrderScan {
     const { bucket, partitions, wantsCounts } = this.#request
     let start = startOf(this.#request)
     for (const partition of partitions) {
-      if (this.#end !== null || this.#refusal !== null) return
+      if (this.#end !== null || this.refusal !== null) return
       if (this.#isLate) {
         const firstHash = firstHashOf(partitionOf(partition), this.#ring.partitions)
         this.#end = { hash: hexOf(firstHash), key: '' }

@@ -26,25 +26,21 @@ export interface SyncRoom {
 }
 
 export class ReplicaSync {
+  /**
+   * How often a sync has added or removed a live value. Tombstones and expired versions are not counted, because
+   * healthy replicas differ in those too.
+   */
+  repaired = 0
   readonly #parts: ReplicaParts
-  #repaired = 0
 
   constructor(parts: ReplicaParts) {
     this.#parts = parts
   }
 
-  /**
-   * How often a sync has added or removed a live value. Tombstones and expired versions are not counted, because
-   * healthy replicas differ in those too.
-   */
-  get repaired(): number {
-    return this.#repaired
-  }
-
   #countIfRepair(before: KeyRecord | undefined, after: KeyRecord | null): void {
     const { formats, nowMs } = this.#parts
     if (changesLiveVersions(formats, before?.versions ?? NO_VERSIONS, after?.versions ?? NO_VERSIONS, nowMs()))
-      this.#repaired++
+      this.repaired++
   }
 
   /** Returns a copy of the partition clock once all of its dots are durable. Only such a clock may be sent to peers. */

@@ -115,17 +115,21 @@ export class Replica {
   readonly evictor: Evictor
   /** Called before a write, such as a read repair, removes versions that another replica has purged. */
   onAdoptedPurge: ((name: KeyName, dots: DotSet) => void) | null = null
+  /**
+   * The number of reads and client writes so far, where one with a large value counts several times. Repair watches it
+   * to tell how busy clients keep this node.
+   */
+  served = 0
   readonly #storage: Storage
   readonly #records: Records
   readonly #bootstrap: BootstrapState
   readonly #nowMs: () => number
-  #served = 0
 
   constructor(deps: ReplicaDeps) {
     const { storage, formats, indexes, bootstrap, hybrid, clock, limits } = deps
     const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
     const onClientWrite = (loggedBytes: number): void => {
-      this.#served += 1 + extraRequestsFor(loggedBytes)
+      this.served += 1 + extraRequestsFor(loggedBytes)
     }
     const purgeHorizon = new PurgeHorizon(storage)
     const evictor = new Evictor({ ...deps, partitions: indexes.partitions, nowMs })
@@ -144,17 +148,9 @@ export class Replica {
     this.#nowMs = nowMs
   }
 
-  /**
-   * The number of reads and client writes so far, where one with a large value counts several times. Repair watches it
-   * to tell how busy clients keep this node.
-   */
-  get served(): number {
-    return this.#served
-  }
-
   /** Counts a client's request that does not go through `write` or `localRead`. */
   noteServed(): void {
-    this.#served++
+    this.served++
   }
 
   isBootstrapping(partition: PartitionId): boolean {
@@ -284,7 +280,7 @@ export class Replica {
 
   /** Decodes the record for a read, and counts that read. */
   #recordRead({ bucket }: KeyName, entry: MemtableEntry | undefined): KeyRecord | undefined {
-    this.#served += 1 + extraRequestsFor(entry?.bytes.length ?? 0)
+    this.served += 1 + extraRequestsFor(entry?.bytes.length ?? 0)
     const record = entry && decodeRecord(entry.bytes)
     const cache = this.evictor.of(bucket)
     if (cache !== undefined) this.#noteCacheRead(cache, entry, record?.versions[0])
@@ -392,7 +388,7 @@ export class Replica {
     vote: KeyState,
     isRemoval: boolean,
   ): Merged | null {
-    this.#served += extraRequestsFor(loggedBytesOf(vote.versions))
+    this.served += extraRequestsFor(loggedBytesOf(vote.versions))
     const merged = mergeIntoRecord(before, this.#storage.clockOf(name.partition), vote, 'lww')
     const { space } = this.#storage
     if (!mergeFitsOnDisk(space, this.formats, before, merged, isRemoval)) return null

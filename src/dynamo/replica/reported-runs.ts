@@ -22,9 +22,10 @@ const WAIT_MS_MAX = 500
 type StoredRun = Omit<RunPosition, 'lsn'> & { readonly lsn: Lsn | null }
 
 export class ReportedRuns {
+  /** The earlier runs, oldest first. */
+  readonly ended: readonly RunPosition[]
   readonly #storage: Storage
   readonly #clock: Clock
-  readonly #ended: readonly RunPosition[]
   /** This run, with the LSN of its entry. Null until a feed asks. */
   #entry: RunPosition | null = null
   #recorded: Promise<void> = Promise.resolve()
@@ -34,13 +35,8 @@ export class ReportedRuns {
     this.#storage = storage
     this.#clock = clock
     const stored = JSON.parse(storage.catalogText(RUNS) ?? '[]') as readonly StoredRun[]
-    this.#ended = stored.map((run) => ({ ...run, lsn: run.lsn ?? recoveredLsn }))
-    if (stored.at(-1)?.lsn === null) this.#store(this.#ended)
-  }
-
-  /** The earlier runs, oldest first. */
-  get ended(): readonly RunPosition[] {
-    return this.#ended
+    this.ended = stored.map((run) => ({ ...run, lsn: run.lsn ?? recoveredLsn }))
+    if (stored.at(-1)?.lsn === null) this.#store(this.ended)
   }
 
   /** How far this run's log is durable. Null until its entry is. */
@@ -52,9 +48,9 @@ export class ReportedRuns {
   /** Adds this run, unless it has an entry. `run` is the incarnation of the process. */
   record(run: string): Promise<void> {
     if (this.#entry !== null) return this.#recorded
-    const number = (this.#ended.at(-1)?.number ?? 0) + 1
+    const number = (this.ended.at(-1)?.number ?? 0) + 1
     tryToStore(() => {
-      const lsn = this.#store([...this.#ended, { number, run, lsn: null }].slice(-REPORTED_RUNS_MAX))
+      const lsn = this.#store([...this.ended, { number, run, lsn: null }].slice(-REPORTED_RUNS_MAX))
       this.#entry = { number, run, lsn }
       this.#recorded = this.#untilDurable(lsn)
     })

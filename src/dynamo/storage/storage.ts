@@ -139,6 +139,7 @@ export class Storage {
   beforeRecord: ((partition: PartitionId, bucket: string, key: string) => void) | null = null
   /** Called after `putRecord`. It is not called when a value only moves to or from disk. */
   onRecord: RecordListener = () => {}
+  isDetached = false
   readonly #options: StorageOptions
   readonly #state: StorageState
   readonly #failureListeners: ((error: Error) => void)[] = []
@@ -151,7 +152,6 @@ export class Storage {
   #wal: WriteAheadLog | null = null
   #checkpoints: CheckpointScheduler | null = null
   #memoryLsn: Lsn = 0
-  #isDetached = false
   #closing: Promise<void> | null = null
   readonly #capacity: Capacity
   readonly #memory: MemoryBudget
@@ -572,11 +572,7 @@ export class Storage {
     await this.#wal?.close()
     this.#memoryLsn = this.lastLsn
     this.#wal = this.#checkpoints = this.compaction = this.missingFiles = this.directory = null
-    this.#isDetached = true
-  }
-
-  get isDetached(): boolean {
-    return this.#isDetached
+    this.isDetached = true
   }
 
   /** Syncs everything and records a clean shutdown. A storage that has failed writes nothing more. */

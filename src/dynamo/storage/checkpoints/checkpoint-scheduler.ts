@@ -69,20 +69,21 @@ export interface CheckpointsOptions extends CheckpointFilesOptions {
 }
 
 export class CheckpointScheduler {
+  published = 0
+  /** Whether the last attempt failed with ENOSPC. The WAL will soon run out of space too. */
+  isOutOfSpace = false
   readonly #options: CheckpointsOptions
   readonly #files: CheckpointFiles
   readonly #throttle: CheckpointThrottle
   #running: Promise<void> | null = null
   #caughtUp: Promise<void> | null = null
   #stopping = false
-  #isOutOfSpace = false
   /** Rejected when the WAL runs out of space, which aborts the checkpoint in progress. */
   #walNeedsSpace: PromiseWithResolvers<never> | null = null
   /** The WAL's last LSN at the last ENOSPC, and the WAL size above which the next attempt skips the backoff. */
   #outOfSpaceLsn = 0
   #retryBytes = 0
   #retryMs = NO_SPACE_RETRY_MS.min
-  #published = 0
   /** `reclaim` asked for the changes up to this LSN to be checkpointed. */
   #reclaimLsn: number | null = null
   #mustRotate = false
@@ -111,18 +112,9 @@ export class CheckpointScheduler {
     this.#peakBytes = this.bytes
   }
 
-  get published(): number {
-    return this.#published
-  }
-
-  /** Whether the last attempt failed with ENOSPC. The WAL will soon run out of space too. */
-  get isOutOfSpace(): boolean {
-    return this.#isOutOfSpace
-  }
-
   /** Whether a checkpoint is running or waits for space. */
   get isBusy(): boolean {
-    return this.#running !== null || this.#isOutOfSpace
+    return this.#running !== null || this.isOutOfSpace
   }
 
   /**
@@ -239,7 +231,7 @@ export class CheckpointScheduler {
       this.#staleLsn = wal.lastLsn
       this.#retryBytes = 0
     }
-    const isRequested = this.isRewriting && !this.#isOutOfSpace
+    const isRequested = this.isRewriting && !this.isOutOfSpace
     if (isRequested || (this.#isDue && this.#canFree)) this.#begin()
   }
 
@@ -279,7 +271,7 @@ export class CheckpointScheduler {
 
   get #isDue(): boolean {
     const { walBytes, bytes } = this
-    if (this.#isOutOfSpace) return this.#isWorthRetrying
+    if (this.isOutOfSpace) return this.#isWorthRetrying
     if (walBytes > this.#walBytesMax || this.#isReclaiming) return true
     const isMostlyStale = bytes > STALE_SHARE * this.#liveBytes + this.#options.checkpointBytesMin
     if (isMostlyStale) return true
@@ -440,7 +432,7 @@ export class CheckpointScheduler {
       throw new NoSpaceError('the WAL needs the remaining disk space')
     }
     this.#files.published(number, coverage, bytes)
-    this.#published++
+    this.published++
     this.#metadataBytes = this.#options.state.bytesBesideRecords
     logger.debug({ number, bytes, ...coverage, keys: state.memtable.totalKeys }, 'wrote a checkpoint')
   }
@@ -489,7 +481,7 @@ export class CheckpointScheduler {
         this.#writtenBytes = 0
         this.#measure(Infinity)
       })
-      this.#isOutOfSpace = false
+      this.isOutOfSpace = false
       this.#retryBytes = 0
       this.#retryMs = NO_SPACE_RETRY_MS.min
       this.#options.onSpace()
@@ -497,7 +489,7 @@ export class CheckpointScheduler {
       if (error instanceof QuorateError) throw error
       // ENOSPC is not fatal: the WAL is unaffected, and the files that the checkpoint would have replaced stay.
       if (isNoSpace(error)) {
-        this.#isOutOfSpace = true
+        this.isOutOfSpace = true
         this.#outOfSpaceLsn = wal.lastLsn
         this.#options.onSpace()
         this.#tryAgain()
@@ -514,7 +506,7 @@ export class CheckpointScheduler {
     const delayMs = this.#retryMs
     this.#retryMs = Math.min(2 * delayMs, NO_SPACE_RETRY_MS.max)
     this.#options.clock.after(delayMs, () => {
-      if (this.#stopping || !this.#isOutOfSpace || this.#options.wal.failed) return
+      if (this.#stopping || !this.isOutOfSpace || this.#options.wal.failed) return
       if (this.#running || this.#options.wal.isOutOfSpace) this.#tryAgain()
       else this.#begin()
     })

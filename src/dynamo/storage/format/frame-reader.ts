@@ -28,11 +28,12 @@ const WINDOW_BYTES = 1 << 20
 const UNREADABLE_STEP_BYTES = 1 << 14
 
 export class DiskFrameReader {
+  /** The regions found unreadable so far. They were treated as zeros. */
+  readonly unreadable: (Gap & { readonly why: string })[] = []
   readonly #file: DiskFile
   readonly #magic: Buffer
   readonly #saltCrc: number
   readonly #end: number
-  readonly #unreadable: (Gap & { readonly why: string })[] = []
   #window: Buffer = Buffer.alloc(0)
   #windowAt = 0
   /** The read-ahead of the bytes after the window. */
@@ -44,11 +45,6 @@ export class DiskFrameReader {
     this.#magic = FRAME_MAGIC[kind]
     this.#saltCrc = saltCrc
     this.#end = file.size
-  }
-
-  /** The regions found unreadable so far. They were treated as zeros. */
-  get unreadable(): readonly (Gap & { readonly why: string })[] {
-    return this.#unreadable
   }
 
   /**
@@ -156,7 +152,7 @@ export class DiskFrameReader {
           pieces.push(await readFully(this.#file, at + done, step))
         } catch (error) {
           reportIfBug(error)
-          this.#unreadable.push({ offset: at + done, bytes: step, why: String(error) })
+          this.unreadable.push({ offset: at + done, bytes: step, why: String(error) })
           pieces.push(Buffer.alloc(step))
         }
       }

@@ -67,6 +67,9 @@ export interface ArenaOwner {
 }
 
 export class Arena {
+  /** The total size of all segments, including the spare ones. */
+  bytes = 0
+  liveBytes = 0
   readonly #owner: ArenaOwner
   readonly #deadBytesMin: number
   /** Indexed by segment number. Number 0 is never used. */
@@ -89,23 +92,12 @@ export class Arena {
   #effort = 0
   /** The bytes that compaction still has to scan to keep up with the items freed so far. */
   #debt = 0
-  #bytes = 0
-  #live = 0
   #dead = 0
 
   /** Up to `deadBytesMin` bytes may stay dead although they exceed `DEAD_SHARE_MAX`. */
   constructor(owner: ArenaOwner, deadBytesMin = 0) {
     this.#owner = owner
     this.#deadBytesMin = deadBytesMin
-  }
-
-  /** The total size of all segments, including the spare ones. */
-  get bytes(): number {
-    return this.#bytes
-  }
-
-  get liveBytes(): number {
-    return this.#live
   }
 
   /** The fraction of segment numbers in use. From 1 on, the caller must refuse writes that add data. */
@@ -159,7 +151,7 @@ export class Arena {
     const offset = segment.used
     segment.used += bytes
     segment.live += bytes
-    this.#live += bytes
+    this.liveBytes += bytes
     return refAt(segment.number, offset)
   }
 
@@ -186,7 +178,7 @@ export class Arena {
     if (bytes > OWN_SEGMENT_BYTES) return this.#allocateBuffer(bytes)
     const wanted = Math.min(
       SEGMENT_BYTES_MAX,
-      Math.max(SEGMENT_BYTES_MIN, 2 ** Math.floor(Math.log2(this.#bytes / 8 + 1))),
+      Math.max(SEGMENT_BYTES_MIN, 2 ** Math.floor(Math.log2(this.bytes / 8 + 1))),
     )
     const spare = this.#spare.at(-1)
     if (spare !== undefined && spare.length >= Math.max(bytes, wanted)) return this.#spare.pop() as Buffer
@@ -197,7 +189,7 @@ export class Arena {
   #allocateBuffer(bytes: number): Buffer {
     const buffer = Buffer.allocUnsafeSlow(bytes)
     this.#own.add(buffer.buffer)
-    this.#bytes += bytes
+    this.bytes += bytes
     return buffer
   }
 
@@ -236,7 +228,7 @@ export class Arena {
   free(ref: Ref, bytes: number): void {
     const segment = this.#segments[ref >>> OFFSET_BITS] as Segment
     segment.live -= bytes
-    this.#live -= bytes
+    this.liveBytes -= bytes
     this.#dead += bytes
     if (segment.live === 0 && segment !== this.#victim) this.#releaseSegment(segment)
   }
@@ -252,7 +244,7 @@ export class Arena {
     this.#free.push(segment.number)
     const { buffer } = segment
     if (buffer.length === SEGMENT_BYTES_MAX && this.#spare.length < SPARE_MAX) this.#spare.push(buffer)
-    else this.#bytes -= buffer.length
+    else this.bytes -= buffer.length
   }
 
   /** Call after freeing `deadBytes`. Runs one compaction step if too much is dead. */
@@ -279,9 +271,9 @@ export class Arena {
 
   /** Picks the segment with the most dead bytes, or null if compaction is not due. */
   #nextVictim(): Segment | null {
-    const usefulBytes = Math.max(SMALL_ARENA_DEAD.bytes, SMALL_ARENA_DEAD.perLiveByte * this.#live)
+    const usefulBytes = Math.max(SMALL_ARENA_DEAD.bytes, SMALL_ARENA_DEAD.perLiveByte * this.liveBytes)
     const allowedBytes = Math.min(this.#deadBytesMin, usefulBytes)
-    if (this.#dead <= Math.max(allowedBytes, DEAD_SHARE_MAX * (this.#live + this.#dead))) return null
+    if (this.#dead <= Math.max(allowedBytes, DEAD_SHARE_MAX * (this.liveBytes + this.#dead))) return null
     let best: Segment | null = null
     for (const segment of this.#segments) {
       if (segment === null || segment === this.#head || segment === this.#survivors) continue

@@ -32,12 +32,12 @@ export const INDEX_BYTES_PER_KEY = 11
 export class IndexPage {
   /** The lowest hash that belongs to this page. */
   readonly from: number
+  count = 0
   /** Two words per slot: the hash and the reference. A reference of 0 marks an empty slot. */
   #slots: Uint32Array
   /** The label of each slot, or 0 if it is empty. Null while all entries have `#soleLabel`. */
   #labels: Buffer | null = null
   #soleLabel = 0
-  #count = 0
   /**
    * A hash's home slot is `(hash - #low) * #scale`. A hash outside the range that the page was built for is clamped to
    * the first or last home slot.
@@ -49,10 +49,6 @@ export class IndexPage {
   constructor(from: number) {
     this.from = from
     this.#slots = new Uint32Array(2 * (HOME_SLOTS_MIN + OVERFLOW_SLOTS))
-  }
-
-  get count(): number {
-    return this.#count
   }
 
   get bytes(): number {
@@ -117,15 +113,15 @@ export class IndexPage {
    */
   insert(slot: number, hash: number, ref: number, label: number): boolean {
     const { size } = this
-    if (this.#count >= LOAD.max * this.#homeSlots) return false
+    if (this.count >= LOAD.max * this.#homeSlots) return false
     let free = slot
     while (free < size && this.#slots[2 * free + 1] !== 0) free++
     if (free >= size) return false
     for (let to = free; to > slot; to--) this.#copy(to - 1, to)
-    if (this.#count === 0) this.#soleLabel = label
+    if (this.count === 0) this.#soleLabel = label
     if (label !== this.#soleLabel) this.#labels ??= this.#labelEachSlot()
     this.#set(slot, hash, ref, label)
-    this.#count++
+    this.count++
     return true
   }
 
@@ -160,12 +156,12 @@ export class IndexPage {
     while (end < size && slots[2 * end + 1] !== 0 && this.#homeSlot(slots[2 * end] as number) < end) end++
     for (let from = slot + 1; from < end; from++) this.#copy(from, from - 1)
     this.#set(end - 1, 0, 0, 0)
-    this.#count--
+    this.count--
   }
 
   /** Whether so few entries are left that the page should be rebuilt smaller. */
   get isSparse(): boolean {
-    return this.#homeSlots > HOME_SLOTS_MIN && this.#count < LOAD.rebuilt * 0.5 * this.#homeSlots
+    return this.#homeSlots > HOME_SLOTS_MIN && this.count < LOAD.rebuilt * 0.5 * this.#homeSlots
   }
 
   /** Rebuilds the page with free slots for `hash` and more. Returns one page, or two if one would be too large. */
@@ -185,7 +181,7 @@ export class IndexPage {
   }
 
   #occupiedSlots(): number[] {
-    const occupied = new Array<number>(this.#count)
+    const occupied = new Array<number>(this.count)
     let at = 0
     for (let slot = this.next(0); slot < this.size; slot = this.next(slot + 1)) occupied[at++] = slot
     return occupied
@@ -205,7 +201,7 @@ export class IndexPage {
     let last = -1
     for (const slot of occupied) last = Math.max(last + 1, page.#homeSlot(this.hash(slot)))
     page.#slots = new Uint32Array(2 * (Math.max(page.#homeSlots, last + 1) + OVERFLOW_SLOTS))
-    page.#count = count
+    page.count = count
     page.#soleLabel = this.#label(occupied[0] as number)
     const isMixed = this.#labels !== null && occupied.some((slot) => this.#label(slot) !== page.#soleLabel)
     if (isMixed) page.#labels = Buffer.alloc(page.size)

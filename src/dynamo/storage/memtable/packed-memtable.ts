@@ -52,13 +52,13 @@ function nextSlot(page: IndexPage, slot: number, label: number): number {
 
 export class PackedMemtable implements Memtable {
   readonly references: References = new References()
+  totalKeys = 0
   readonly #largeBytes: number
   readonly #tables = new PartitionMap<PartitionTable>()
   readonly #buckets = new BucketNumbers()
   readonly #arena: Arena
   readonly #tails = new Tails()
   readonly #head: ItemHead = { partition: 0, bucket: 0, keyAt: 0, keyBytes: 0, recordAt: 0, recordBytes: 0, tail: -1 }
-  #totalKeys = 0
   #indexBytes = 0
   #lastLsn: Lsn = 0
   /** Incremented whenever index slots move, which invalidates cached slot positions. */
@@ -83,10 +83,6 @@ export class PackedMemtable implements Memtable {
     this.#largeBytes = largeBytes
     const compact = this.#compact.bind(this)
     this.#arena = new Arena({ sizeAt, compact }, deadBytesMin)
-  }
-
-  get totalKeys(): number {
-    return this.#totalKeys
   }
 
   get totalBytes(): number {
@@ -507,7 +503,7 @@ export class PackedMemtable implements Memtable {
   }
 
   #account(partition: PartitionId, bucket: number, keys: number, bytes: number): void {
-    this.#totalKeys += keys
+    this.totalKeys += keys
     const table = this.#tables.get(partition) as PartitionTable
     table.bytes += bytes
     this.#buckets.add(bucket, keys, bytes)

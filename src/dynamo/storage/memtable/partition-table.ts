@@ -6,19 +6,11 @@ import { IndexPage } from './index-page.ts'
 export class PartitionTable {
   /** The size of the partition's keys and records in memory. */
   bytes = 0
-  #count = 0
+  count = 0
   #pages: IndexPage[] = [new IndexPage(0)]
   /** The sole page, or null if there are several. It saves a lookup one CPU cache miss. */
   #only: IndexPage | null = this.#pages[0] as IndexPage
-  #indexBytes = (this.#pages[0] as IndexPage).bytes
-
-  get count(): number {
-    return this.#count
-  }
-
-  get indexBytes(): number {
-    return this.#indexBytes
-  }
+  indexBytes: number = (this.#pages[0] as IndexPage).bytes
 
   /** In hash order. */
   get pages(): readonly IndexPage[] {
@@ -48,16 +40,16 @@ export class PartitionTable {
       const page = this.pageOf(hash)
       const bytesBefore = page.bytes
       const isInserted = page.insert(page.seek(hash) + rank, hash, ref, label)
-      this.#indexBytes += page.bytes - bytesBefore
+      this.indexBytes += page.bytes - bytesBefore
       if (isInserted) break
       this.#rebuild(page, hash)
     }
-    this.#count++
+    this.count++
   }
 
   remove(page: IndexPage, slot: number): void {
     page.remove(slot)
-    this.#count--
+    this.count--
     if (page.count > 0 || page === this.#pages[0]) {
       if (page.isSparse) this.#rebuild(page, page.from)
       return
@@ -74,7 +66,7 @@ export class PartitionTable {
   #replace(page: IndexPage, rebuilt: readonly IndexPage[]): void {
     this.#pages.splice(this.#pages.indexOf(page), 1, ...rebuilt)
     this.#only = this.#pages.length === 1 ? (this.#pages[0] as IndexPage) : null
-    this.#indexBytes -= page.bytes
-    for (const { bytes } of rebuilt) this.#indexBytes += bytes
+    this.indexBytes -= page.bytes
+    for (const { bytes } of rebuilt) this.indexBytes += bytes
   }
 }

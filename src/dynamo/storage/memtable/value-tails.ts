@@ -9,28 +9,16 @@ import { ownedBytes } from '../../../owned.ts'
 const EXTRA_BYTES_MAX = 16 << 10
 
 export class Tails {
+  /** The total length of all tails. */
+  bytes = 0
+  /** The total size of the buffers that back them. */
+  memoryBytes = 0
+  /** The total length of all tails that have ever been added. */
+  addedBytes = 0
   readonly #tails: (Uint8Array | null)[] = []
   readonly #free: number[] = []
   /** Counts the tails by the bit length of their size. The last entry is never 0. */
   readonly #byBits: number[] = []
-  #bytes = 0
-  #memoryBytes = 0
-  #addedBytes = 0
-
-  /** The total length of all tails. */
-  get bytes(): number {
-    return this.#bytes
-  }
-
-  /** The total size of the buffers that back them. */
-  get memoryBytes(): number {
-    return this.#memoryBytes
-  }
-
-  /** The total length of all tails that have ever been added. */
-  get addedBytes(): number {
-    return this.#addedBytes
-  }
 
   /** A power of two that no tail exceeds. */
   get largestBytes(): number {
@@ -44,17 +32,17 @@ export class Tails {
   add(kept: Uint8Array): number {
     const number = this.#free.pop() ?? this.#tails.length
     this.#tails[number] = kept
-    this.#bytes += kept.length
-    this.#addedBytes += kept.length
-    this.#memoryBytes += kept.buffer.byteLength
+    this.bytes += kept.length
+    this.addedBytes += kept.length
+    this.memoryBytes += kept.buffer.byteLength
     this.#count(kept, 1)
     return number
   }
 
   remove(number: number): void {
     const tail = this.get(number)
-    this.#bytes -= tail.length
-    this.#memoryBytes -= tail.buffer.byteLength
+    this.bytes -= tail.length
+    this.memoryBytes -= tail.buffer.byteLength
     this.#tails[number] = null
     this.#free.push(number)
     this.#count(tail, -1)

@@ -85,11 +85,12 @@ export class MemoryBudget {
   /** Whether some data may be evicted, or moved to disk. While either can make room, the budget is not used up. */
   canEvict: () => boolean = () => false
   canSpill: () => boolean = () => false
+  /** The memory that data may use regardless of overhead. */
+  readonly dataReserveBytes: number
   readonly #options: MemoryBudgetOptions
   /** The storage becomes full at `#limit`, and stays so until its use has fallen to `#headroom`. */
   readonly #limit: number
   readonly #headroom: number
-  readonly #dataReserve: number
   /** Above this resident size, a collection is forced instead of waiting for V8 to run one. */
   readonly #collectAboveBytes: number
   #sampledAt = -Infinity
@@ -121,12 +122,12 @@ export class MemoryBudget {
     this.#limit = processMemory === null ? bytesMax : bytesMax - slack
     this.#collectAboveBytes = bytesMax - slack / 2
     this.#headroom = this.#limit - bytesMax * HYSTERESIS
-    this.#dataReserve = Math.min(bytesMax, Math.max(DATA_RESERVE.bytes, bytesMax * DATA_RESERVE.share))
+    this.dataReserveBytes = Math.min(bytesMax, Math.max(DATA_RESERVE.bytes, bytesMax * DATA_RESERVE.share))
   }
 
   /** Whether the overhead alone leaves less than the reserve for data. */
   get isTooSmall(): boolean {
-    return this.#overhead + this.#dataReserve > this.#options.bytesMax
+    return this.#overhead + this.dataReserveBytes > this.#options.bytesMax
   }
 
   /** Whether process memory is sampled. It changes without writes, so the caller must check once a second. */
@@ -134,15 +135,10 @@ export class MemoryBudget {
     return this.#options.processMemory !== null
   }
 
-  /** The memory that data may use regardless of overhead. */
-  get dataReserveBytes(): number {
-    return this.#dataReserve
-  }
-
   /** The size to which eviction keeps the data. It is below the size at which writes are refused. */
   get dataBytesTarget(): number {
     if (!this.isSampled) return this.#headroom
-    return Math.max(this.#dataReserve * (1 - HYSTERESIS), this.#headroom - this.#overhead - this.#otherBuffers)
+    return Math.max(this.dataReserveBytes * (1 - HYSTERESIS), this.#headroom - this.#overhead - this.#otherBuffers)
   }
 
   get allowanceBytes(): number {
@@ -157,7 +153,7 @@ export class MemoryBudget {
   get freeBytes(): number {
     const data = this.#options.dataBytes()
     if (this.#isFull) return 0
-    if (data < this.#dataReserve || this.canEvict() || this.canSpill()) return Infinity
+    if (data < this.dataReserveBytes || this.canEvict() || this.canSpill()) return Infinity
     return Math.max(0, this.#limit - this.#usedBytes(data))
   }
 
@@ -186,7 +182,7 @@ export class MemoryBudget {
     const otherBytes = this.isSampled ? this.#overhead + Math.max(this.#otherBuffers, hintBytes) : 0
     const extraBytes = this.allowanceBytes * REPAIR_SHARE
     const dataBytesMax = Math.max(
-      Math.max(this.#dataReserve, this.#limit - otherBytes) + extraBytes,
+      Math.max(this.dataReserveBytes, this.#limit - otherBytes) + extraBytes,
       this.#dataMin + Math.min(extraBytes, REPAIR_BYTES_WHEN_OVER),
     )
     return dataBytes() - Math.min(tombstoneBytes, bytesMax * TOMBSTONE_SHARE_MAX) < dataBytesMax
@@ -200,8 +196,8 @@ export class MemoryBudget {
 
   #updateIsFull(data: number): void {
     const used = this.#usedBytes(data)
-    const isAboveLimit = used >= this.#limit && data >= this.#dataReserve
-    const isWellBelow = used <= this.#headroom || data <= this.#dataReserve * (1 - HYSTERESIS)
+    const isAboveLimit = used >= this.#limit && data >= this.dataReserveBytes
+    const isWellBelow = used <= this.#headroom || data <= this.dataReserveBytes * (1 - HYSTERESIS)
     if (isAboveLimit) this.#isFull = !this.canEvict() && !this.canSpill()
     else if (isWellBelow) this.#isFull = false
     else if (this.#isFull) this.#isFull = !this.canSpill()
@@ -220,7 +216,7 @@ export class MemoryBudget {
     }
     const isNearBudget = this.#sample.resident > this.#collectAboveBytes
     // If the overhead leaves less than the reserve, a collection helps only briefly, and it discards compiled code.
-    const isOverheadTooLarge = this.#overhead + this.#dataReserve > this.#limit && this.canSpill()
+    const isOverheadTooLarge = this.#overhead + this.dataReserveBytes > this.#limit && this.canSpill()
     if (!isNearBudget && !isOverheadTooLarge) this.#wasBelowThreshold = true
     const hasReleasedMuch = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
     const isFullForLong = now - this.#fullSince >= Math.max(FULL_MS, 2 * (this.#collectedAt - this.#fullSince))

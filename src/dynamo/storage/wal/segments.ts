@@ -60,9 +60,9 @@ export interface OwnSegment {
 }
 
 export class Segments {
+  currentBytes: number
   readonly #held = new Map<number, OwnSegment>()
   #current: WalStart
-  #bytes: number
   #file: DiskFile
   /** Resolves when the previous segment is closed. */
   #closed: Promise<void> = Promise.resolve()
@@ -70,20 +70,16 @@ export class Segments {
   constructor(start: WalStart, file: DiskFile) {
     this.#current = start
     this.#file = file
-    this.#bytes = file.size
+    this.currentBytes = file.size
   }
 
   /** The segments that this run created and that still exist, by number. The last one is active. */
   get held(): ReadonlyMap<number, OwnSegment> {
-    return this.#held.set(this.#current.segment, { bytes: this.#bytes, batch: this.#current.batch })
+    return this.#held.set(this.#current.segment, { bytes: this.currentBytes, batch: this.#current.batch })
   }
 
   get current(): number {
     return this.#current.segment
-  }
-
-  get currentBytes(): number {
-    return this.#bytes
   }
 
   /** Resolves when the bytes are durable. The caller must then call `grew` immediately. */
@@ -92,7 +88,7 @@ export class Segments {
   }
 
   grew(bytes: number): void {
-    this.#bytes += bytes
+    this.currentBytes += bytes
   }
 
   /**
@@ -106,9 +102,9 @@ export class Segments {
     const closed = this.#closed
     this.#closed = before.close()
     this.#closed.catch(reportIfBug)
-    this.#held.set(this.#current.segment, { bytes: this.#bytes, batch: this.#current.batch })
+    this.#held.set(this.#current.segment, { bytes: this.currentBytes, batch: this.#current.batch })
     this.#current = start
-    this.#bytes = file.size
+    this.currentBytes = file.size
     this.#file = file
     await closed
   }
