@@ -21,7 +21,6 @@ import type {
   UpdateOutcome,
 } from '../../dynamo/coordinator/operations.ts'
 import { type KeyPlan, startPlan } from '../../dynamo/coordinator/plan.ts'
-import { QuorumReachability } from '../../dynamo/coordinator/replicas/quorum-reachability.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import { compareByTimestamp, NO_META, type Version } from '../../core/causality/version.ts'
 import type { Collection } from './model/collection.ts'
@@ -36,7 +35,6 @@ export class DataTypeCoordinator {
   readonly increments: Increments
   readonly #deps: IncrementDeps
   readonly #keys: KeyCoordinator
-  readonly #reach: QuorumReachability
   readonly #counters: KeyWriter<Counter>
   readonly #sets: KeyWriter<Collection>
   readonly #maps: KeyWriter<Collection>
@@ -44,10 +42,9 @@ export class DataTypeCoordinator {
   constructor(deps: IncrementDeps, keys: KeyCoordinator) {
     this.#deps = deps
     this.#keys = keys
-    this.#reach = new QuorumReachability(deps.replicas, deps.clock, deps.reachGraceMs)
-    this.#counters = new KeyWriter(COUNTERS, deps, this.#reach)
-    this.#sets = new KeyWriter(SETS, deps, this.#reach)
-    this.#maps = new KeyWriter(MAPS, deps, this.#reach)
+    this.#counters = new KeyWriter(COUNTERS, deps)
+    this.#sets = new KeyWriter(SETS, deps)
+    this.#maps = new KeyWriter(MAPS, deps)
     this.increments = new Increments(deps, this.#counters)
   }
 
@@ -57,10 +54,10 @@ export class DataTypeCoordinator {
     if ('type' in plan) return plan
     const read = ({ options: asked }: KeyPlan): Promise<GetOutcome> =>
       this.#keys.get({ ...asked, timeoutMs: plan.deadlineAt - clock.monotonic() })
-    const first = withinReach(plan, this.#reach, clusterView())
+    const first = withinReach(this.#deps, plan, clusterView())
     let outcome = await read(first)
     // The read may have revealed broken links, so compute the reachable quorum again.
-    const second = outcome.type === 'quorum-not-met' ? withinReach(plan, this.#reach, clusterView()) : first
+    const second = outcome.type === 'quorum-not-met' ? withinReach(this.#deps, plan, clusterView()) : first
     if (second.r < first.r && clock.monotonic() < plan.deadlineAt) outcome = await read(second)
     if (outcome.type !== 'found') return outcome
     const { versions, removals, ...found } = outcome

@@ -26,7 +26,6 @@ import type { KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinato
 import type { Failure, KeyOptions, PutOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import { baseReadPlan, defaultLifetimeMs, type KeyPlan, planAgain } from '../../dynamo/coordinator/plan.ts'
 import { readCurrent } from '../../dynamo/coordinator/write/put-base.ts'
-import type { QuorumReachability } from '../../dynamo/coordinator/replicas/quorum-reachability.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings } from '../../dynamo/coordinator/read/quorum-read.ts'
 import {
   type WriteAttempt,
@@ -105,7 +104,6 @@ export class KeyWriter<State> {
   readonly kind: Kind<State>
   readonly recent: RecentStates<State>
   readonly #deps: KeyWriterDeps
-  readonly #reach: QuorumReachability
   readonly #queues = new Map<string, Job<State>[]>()
   /** The number of ring layouts when this node last added to a share in each partition. */
   readonly #layoutCounts = new Map<PartitionId, number>()
@@ -114,11 +112,10 @@ export class KeyWriter<State> {
   /** For each partition, the latest actor with a write that this node's own replica did not store. */
   readonly #missedActors = new Map<PartitionId, Actor>()
 
-  constructor(kind: Kind<State>, deps: KeyWriterDeps, reach: QuorumReachability) {
+  constructor(kind: Kind<State>, deps: KeyWriterDeps) {
     this.kind = kind
     this.recent = new RecentStates(kind)
     this.#deps = deps
-    this.#reach = reach
   }
 
   submit(plan: KeyPlan, options: EditOptions, edit: Edit<State>): Promise<Edited<State> | Failure> {
@@ -195,7 +192,7 @@ export class KeyWriter<State> {
     const { found } = await this.#read(lead, explanation)
     if (found.type !== 'read' && needsRead(lead)) return endAll(jobs, found)
     const heldUp = this.#heldUpAmong(jobs)
-    const fresh = heldUp.length > 0 ? await reread(this.#deps, this.#reach, lead.plan, heldUp) : null
+    const fresh = heldUp.length > 0 ? await reread(this.#deps, lead.plan, heldUp) : null
     const plan = this.#planOf(lead)
     let known = found.type === 'read' ? found.keyState : EMPTY_KEY_STATE
     if (fresh) known = mergeKeyStates(known, fresh.found.keyState, 'siblings')
@@ -288,16 +285,16 @@ export class KeyWriter<State> {
 
   #planOf({ plan }: Job<State>): KeyPlan {
     const view = this.#deps.clusterView()
-    return withinReach(planAgain(plan, view), this.#reach, view)
+    return withinReach(this.#deps, planAgain(plan, view), view)
   }
 
   async #read(job: Job<State>, explanation: Explanation | null): Promise<ReadUnderSettings> {
     const { context } = job.options
     const mustInclude = typeof context === 'object' && !context.seen.isEmpty ? context.seen : null
     const plan = this.#planOf(job)
-    if (!needsRead(job)) return readCurrent(this.#deps, this.#reach, plan, mustInclude, explanation)
+    if (!needsRead(job)) return readCurrent(this.#deps, plan, mustInclude, explanation)
     const readPlanOf = (asked: KeyPlan): KeyPlan => baseReadPlan(asked, this.#deps.clock.monotonic())
-    const params = { reach: this.#reach, readPlanOf, mustInclude, explanation }
+    const params = { waitsForLinks: true, readPlanOf, mustInclude, explanation }
     const read = await readUnderCurrentSettings(this.#deps, plan, params)
     const lowered = read.found.type === 'read' ? plan : this.#planOf(job)
     if (lowered.r >= plan.r) return read
@@ -378,12 +375,12 @@ export class KeyWriter<State> {
 
   /** Sends the write again with a lower W if links were found broken while it was under way. */
   async #write(job: Job<State>, started: StartedRequest, attempt: WriteAttempt): Promise<QuorumWriteResult> {
-    const first = await write(this.#deps, this.#reach, started, attempt)
+    const first = await write(this.#deps, started, attempt)
     const { verdict } = first.result
     if (verdict.state !== 'failed' || verdict.outcome !== 'unknown') return first
     const plan = this.#planOf(job)
     if (plan.w >= started.plan.w || this.#deps.clock.monotonic() >= plan.deadlineAt) return first
-    const second = await write(this.#deps, this.#reach, { ...started, plan }, attempt)
+    const second = await write(this.#deps, { ...started, plan }, attempt)
     return second.result.verdict.state === 'failed' ? first : second
   }
 

@@ -2,19 +2,19 @@
 // are lowered to the number of reachable replicas, down to one. The receipt shows the level that applied.
 
 import { byPrimaries, type KeyPlan, planFor } from '../../dynamo/coordinator/plan.ts'
-import type { QuorumReachability } from '../../dynamo/coordinator/replicas/quorum-reachability.ts'
+import { canWrite, countReachable, type ReachDeps } from '../../dynamo/coordinator/replicas/quorum-reachability.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 
 /** Lowers R and W to the reachable replicas. Returns the same plan if that is unnecessary or not allowed. */
-export function withinReach(plan: KeyPlan, reach: QuorumReachability, view: ClusterView | null): KeyPlan {
+export function withinReach(deps: ReachDeps, plan: KeyPlan, view: ClusterView | null): KeyPlan {
   const { options, others } = plan
   if (!plan.sloppy || view === null) return plan
   // Only primaries count towards "not found".
-  const readers = Math.max(1, reach.count(byPrimaries(plan), plan.r))
-  const writersThere = others ? reach.count({ ...plan, primaries: others.primaries }, plan.w) : plan.w
-  const writers = Math.max(1, Math.min(reach.count(plan, plan.w), writersThere))
+  const readers = Math.max(1, countReachable(deps, byPrimaries(plan), plan.r))
+  const writersThere = others ? countReachable(deps, { ...plan, primaries: others.primaries }, plan.w) : plan.w
+  const writers = Math.max(1, Math.min(countReachable(deps, plan, plan.w), writersThere))
   const lowersR = options.r === undefined && readers < plan.r
-  const lowersW = options.w === undefined && !reach.canWrite(plan) && writers < plan.w
+  const lowersW = options.w === undefined && !canWrite(deps, plan) && writers < plan.w
   if (!lowersR && !lowersW) return plan
   const lowered = { ...options }
   if (lowersR) lowered.r = readers

@@ -1,6 +1,7 @@
 // A read's write-back, when primaries have newer versions or a membership change is moving the partition.
 
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
+import * as reach from '../../../src/dynamo/coordinator/replicas/quorum-reachability.ts'
 import type { Dot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { HybridClock } from '../../../src/core/causality/hybrid-clock.ts'
@@ -325,16 +326,13 @@ test('the best-effort read before a write lowers its R when N falls below it', a
     write: () => {},
     localReader: () => null,
   }
-  const reach = {
-    enoughToWrite: () => undefined,
-    // The read at R=3 has failed, and the ring shrinks just as R=2 is chosen for the next try.
-    count: () => {
-      view = { ...view, ring: new Ring([{ ringMembers: [{ name: 'x', weight: 1, zone: '' }] }], view.ring.partitions) }
-      return 2
-    },
-  }
+  // The read at R=3 has failed, and the ring shrinks just as R=2 is chosen for the next try.
+  vi.spyOn(reach, 'countReachable').mockImplementationOnce(() => {
+    view = { ...view, ring: new Ring([{ ringMembers: [{ name: 'x', weight: 1, zone: '' }] }], view.ring.partitions) }
+    return 2
+  })
   const shrinking = { ...deps, clusterView: () => view, notServing: () => null, replicas: replicas as Replicas }
   const ofAll: KeyPlan = { ...plan, r: 3, options: { ...plan.options, r: 'all' } }
-  const result = await time.runToCompletion(readCurrent(shrinking, reach as never, ofAll, null, null))
+  const result = await time.runToCompletion(readCurrent(shrinking, ofAll, null, null))
   expect(result).toMatchObject({ plan: { n: 1 }, found: { type: 'read' } })
 })

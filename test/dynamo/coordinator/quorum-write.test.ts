@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import * as reach from '../../../src/dynamo/coordinator/replicas/quorum-reachability.ts'
 import { write } from '../../../src/dynamo/coordinator/write/quorum-write.ts'
 
 test.each([
@@ -16,8 +17,9 @@ test.each([
       return () => inProgress--
     },
   }
-  const reach = { enoughToWrite: () => wait, canWrite: () => true }
-  const written = write(deps as never, reach as never, { explanation: null } as never, { version: {} } as never)
+  vi.spyOn(reach, 'linksToWrite').mockReturnValue(wait)
+  vi.spyOn(reach, 'canWrite').mockReturnValue(true)
+  const written = write(deps as never, { explanation: null } as never, { version: {} } as never)
   await expect(written).rejects.toThrow('no view')
   expect(inProgress).toBe(0)
 })

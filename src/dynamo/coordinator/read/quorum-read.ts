@@ -36,7 +36,7 @@ import {
   type ReadTargetDeps,
   without,
 } from './read-targets.ts'
-import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
+import { linksToRead, type ReachDeps } from '../replicas/quorum-reachability.ts'
 import {
   writeBackPastFullDisks,
   repairIfBehind,
@@ -45,7 +45,7 @@ import {
   writeBackToOthers,
 } from './write-back.ts'
 
-export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps, StartDeps {
+export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps, StartDeps, ReachDeps {
   readonly fanOuts: SharedFanOuts
   readonly formats: ValueFormats
 }
@@ -297,8 +297,8 @@ export interface ReadUnderSettings {
 }
 
 export interface ReadParams {
-  /** Waits for links to the replicas. Null for a best-effort read, which does not wait. */
-  readonly reach: QuorumReachability | null
+  /** False for a best-effort read. */
+  readonly waitsForLinks: boolean
   /** Derives the read's plan from the request's, as when the read before a write gets only a share of its time. */
   readonly readPlanOf: (plan: KeyPlan) => KeyPlan
   /** The dots of the client's context, which the result has to cover. */
@@ -315,19 +315,19 @@ export interface ReadParams {
 export async function readUnderCurrentSettings(
   deps: ReadingDeps,
   first: KeyPlan,
-  { reach, readPlanOf, mustInclude = null, explanation, setUpFirst = setUpRound }: ReadParams,
+  { waitsForLinks, readPlanOf, mustInclude = null, explanation, setUpFirst = setUpRound }: ReadParams,
 ): Promise<ReadUnderSettings> {
   let plan = first
   for (let reads = 1; ; reads++) {
     let readPlan = readPlanOf(plan)
-    const linksComingUp = reach?.enough(readPlan, plan.r)
+    const linksComingUp = waitsForLinks && linksToRead(deps, readPlan, plan.r)
     if (linksComingUp) {
       await linksComingUp
       // A read before a write gets a share of the time that is left.
       readPlan = readPlanOf(plan)
     }
     let found = await read(deps, readPlan, mustInclude, explanation, reads === 1 ? setUpFirst : setUpRound)
-    while (reach !== null && awaitsLinks(deps, readPlan, found)) {
+    while (waitsForLinks && awaitsLinks(deps, readPlan, found)) {
       await sleep(deps.clock, RELINK_MS)
       const later = await read(deps, readPlan, mustInclude, explanation)
       if (later.type !== 'read') break

@@ -5,65 +5,63 @@ import type { Clock } from '../../../support/ports/clock.ts'
 import type { KeyPlan } from '../plan.ts'
 import type { Replicas } from './replicas.ts'
 
-export class QuorumReachability {
-  readonly #replicas: Replicas
-  readonly #clock: Clock
-  readonly #graceMs: number
+export interface ReachDeps {
+  readonly replicas: Replicas
+  readonly clock: Clock
+  /** How long to wait for links to come up before reporting that a quorum is unreachable. */
+  readonly reachGraceMs: number
+}
 
-  constructor(replicas: Replicas, clock: Clock, graceMs: number) {
-    this.#replicas = replicas
-    this.#clock = clock
-    this.#graceMs = graceMs
-  }
+/**
+ * Waits until `required` replicas are reachable or the grace period ends. Returns undefined if there is no need to
+ * wait.
+ */
+export function linksToRead(deps: ReachDeps, plan: KeyPlan, required: number): Promise<void> | undefined {
+  return waitUntil(deps, plan, () => reaches(deps, plan, required))
+}
 
-  /**
-   * Waits until `required` replicas are reachable or the grace period ends. Returns undefined if there is no need to
-   * wait.
-   */
-  enough(plan: KeyPlan, required: number): Promise<void> | undefined {
-    return this.#until(plan, () => this.isEnough(plan, required))
-  }
+/** Like `linksToRead`, for a write quorum. */
+export function linksToWrite(deps: ReachDeps, plan: KeyPlan): Promise<void> | undefined {
+  return waitUntil(deps, plan, () => canWrite(deps, plan))
+}
 
-  /** Like `enough`, for a write quorum. */
-  enoughToWrite(plan: KeyPlan): Promise<void> | undefined {
-    return this.#until(plan, () => this.canWrite(plan))
-  }
-
-  #until(plan: KeyPlan, isEnough: () => boolean): Promise<void> | undefined {
-    if (isEnough()) return undefined
-    const clock = this.#clock
-    return new Promise((resolve) => {
-      const done = (): void => {
-        stop()
-        timer.cancel()
-        resolve()
-      }
-      const timer = clock.after(Math.min(this.#graceMs, Math.max(0, plan.deadlineAt - clock.monotonic())), done)
-      const stop = this.#replicas.onChange(() => {
-        if (isEnough()) done()
-      })
+function waitUntil(deps: ReachDeps, plan: KeyPlan, isEnough: () => boolean): Promise<void> | undefined {
+  if (isEnough()) return undefined
+  const { replicas, clock, reachGraceMs } = deps
+  return new Promise((resolve) => {
+    const done = (): void => {
+      stop()
+      timer.cancel()
+      resolve()
+    }
+    const timer = clock.after(Math.min(reachGraceMs, Math.max(0, plan.deadlineAt - clock.monotonic())), done)
+    const stop = replicas.onChange(() => {
+      if (isEnough()) done()
     })
-  }
+  })
+}
 
-  isEnough(plan: KeyPlan, required: number): boolean {
-    return this.count(plan, required) >= required
-  }
+function reaches(deps: ReachDeps, plan: KeyPlan, required: number): boolean {
+  return countReachable(deps, plan, required) >= required
+}
 
-  /**
-   * Whether W replicas are reachable. During a membership change this must hold in both ring layouts, because a joining
-   * node becomes a primary before every member has a link to it.
-   */
-  canWrite(plan: KeyPlan): boolean {
-    const { others } = plan
-    return this.isEnough(plan, plan.w) && (!others || this.isEnough({ ...plan, primaries: others.primaries }, others.w))
-  }
+/**
+ * Whether W replicas are reachable. During a membership change this must hold in both ring layouts, because a joining
+ * node becomes a primary before every member has a link to it.
+ */
+export function canWrite(deps: ReachDeps, plan: KeyPlan): boolean {
+  const { others } = plan
+  return reaches(deps, plan, plan.w) && (!others || reaches(deps, { ...plan, primaries: others.primaries }, others.w))
+}
 
-  /** Counts the reachable primaries, plus fallbacks if the plan is sloppy, up to `most`. */
-  count({ primaries, fallbacks, sloppy }: KeyPlan, most: number): number {
-    const replicas = this.#replicas
-    let reachable = 0
-    for (const primary of primaries) if (reachable < most && replicas.reachable(primary)) reachable++
-    if (sloppy) for (const member of fallbacks) if (reachable < most && replicas.reachable(member)) reachable++
-    return reachable
-  }
+/** Counts the reachable primaries, plus fallbacks if the plan is sloppy, up to `most`. */
+export function countReachable(
+  { replicas }: ReachDeps,
+  { primaries, fallbacks, sloppy }: KeyPlan,
+  most: number,
+): number {
+  let reachable = 0
+  for (const primary of primaries) if (reachable < most && replicas.reachable(primary)) reachable++
+  if (sloppy) for (const member of fallbacks) if (reachable < most && replicas.reachable(member)) reachable++
+  return reachable
 }

@@ -19,7 +19,6 @@ import type { ValueFormats } from '../../../core/value-formats.ts'
 import { invariant, race } from '../../../errors.ts'
 import { writeReceipt } from '../answers.ts'
 import { atBucketW, type KeyPlan } from '../plan.ts'
-import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import type { ReadResult } from '../read/quorum-read.ts'
 import { isNotApplied } from '../write-result.ts'
 import { write, type WritingDeps } from './quorum-write.ts'
@@ -32,13 +31,11 @@ export interface ExpiryRecorderDeps extends WritingDeps {
 
 export class ExpiryRecorder {
   readonly #deps: ExpiryRecorderDeps
-  readonly #reach: QuorumReachability
   /** The tombstone writes in progress. Concurrent reads that found the same state share one. */
   readonly #inFlight = new Map<string, Promise<KeyState | null>>()
 
-  constructor(deps: ExpiryRecorderDeps, reach: QuorumReachability) {
+  constructor(deps: ExpiryRecorderDeps) {
     this.#deps = deps
-    this.#reach = reach
   }
 
   /**
@@ -102,7 +99,7 @@ export class ExpiryRecorder {
     }
     // Sent as a repair, because the limits on client writes must not make a read fail.
     const started = { plan: atBucketW(plan), explanation: null }
-    const { result, effectivePlan } = await write(this.#deps, this.#reach, started, {
+    const { result, effectivePlan } = await write(this.#deps, started, {
       version,
       keyState,
       intent: 'repair',

@@ -26,7 +26,7 @@ import { emptyResult } from '../answers.ts'
 import type { WrittenVersion } from './new-version.ts'
 import type { Failure } from '../operations.ts'
 import { atBucketW, type KeyPlan } from '../plan.ts'
-import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
+import { linksToWrite } from '../replicas/quorum-reachability.ts'
 import { type PrimariesRead, readAllPrimaries } from '../read/read-primaries.ts'
 import { isProvenLatest, latestKnown, replicateIfInFuture, type TimestampDeps } from './timestamps.ts'
 import { type StartedRequest, write } from './quorum-write.ts'
@@ -53,14 +53,9 @@ export function needsPlaceholder({ evictedUpTo }: PrimariesRead, { writeTimestam
  * Writes a negative entry that has already expired. Returns the lease for the holder's write that follows it, or
  * undefined if the key has changed.
  */
-export async function writePlaceholder(
-  deps: TimestampDeps,
-  reach: QuorumReachability,
-  plan: KeyPlan,
-  lease: Lease,
-): Promise<Lease | undefined> {
+export async function writePlaceholder(deps: TimestampDeps, plan: KeyPlan, lease: Lease): Promise<Lease | undefined> {
   const started = { plan: atBucketW(plan), explanation: null }
-  const written = await writeWithLease(deps, reach, started, { lease, content: null, lifetimeMs: null })
+  const written = await writeWithLease(deps, started, { lease, content: null, lifetimeMs: null })
   if ('type' in written) return written.type === 'lease-lost' ? undefined : lease
   const { timestamp } = written.attempt.version
   return { ...lease, leaseTimestamp: timestamp, writeTimestamp: timestamp + 1 }
@@ -68,7 +63,6 @@ export async function writePlaceholder(
 
 export async function writeWithLease(
   deps: TimestampDeps,
-  reach: QuorumReachability,
   started: StartedRequest,
   { lease, content, lifetimeMs }: LeaseWriteDraft,
 ): Promise<WrittenVersion | Failure> {
@@ -77,14 +71,14 @@ export async function writeWithLease(
   if (parseStoredName(plan.name.bucket).generation !== lease.generation || !plan.settings.eviction)
     return { type: 'lease-lost', ...nothing }
   const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
-  await reach.enoughToWrite(plan)
+  await linksToWrite(deps, plan)
   const known = await readAllPrimaries(deps, plan)
   if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }
   if (known.replied === 0) {
     const counts = { operation: 'read', required: 1, acknowledged: 0 } as const
     return { type: 'quorum-not-met', ...counts, replicas: known.answers, outcome: 'not-applied', ...nothing }
   }
-  const predecessor = await replicateIfInFuture(deps, reach, plan, known)
+  const predecessor = await replicateIfInFuture(deps, plan, known)
   const leaseWrite = {
     computeMs: Math.max(0, nowMs - lease.grantedAtMs),
     lifetimeMs: Math.max(0, Math.ceil(lifetimeMs ?? 0)),
@@ -101,7 +95,7 @@ export async function writeWithLease(
   }
   const keyState = writeKeyState(version, EMPTY_CONTEXT.seen, [])
   const attempt = { version, keyState, intent: 'client', predecessor } as const
-  const written = await write(deps, reach, started, attempt)
+  const written = await write(deps, started, attempt)
   const isUnproven = !known.isConclusive || !isProvenLatest(written.effectivePlan, written.result)
   return { ...written, attempt, context: EMPTY_CONTEXT, isUnproven }
 }

@@ -18,7 +18,6 @@ import { invariant } from '../../../errors.ts'
 import { outsideFence } from './fence.ts'
 import type { Failure, PutOptions } from '../operations.ts'
 import { defaultLifetimeMs, type KeyPlan } from '../plan.ts'
-import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import type { KnownKeyState } from '../read/read-primaries.ts'
 import type { ReadResult } from '../read/quorum-read.ts'
 import {
@@ -74,7 +73,6 @@ const REISSUE_MS_MAX = 1000
 /** Writes the draft as a new version, whose timestamp follows those of the versions that it supersedes. */
 export function writeNewVersion(
   deps: TimestampDeps,
-  reach: QuorumReachability,
   started: StartedRequest,
   draft: VersionDraft,
 ): Promise<WrittenVersion | Failure> {
@@ -83,11 +81,11 @@ export function writeNewVersion(
   const isLww = policyOf(plan.settings).ordersByTimestamp
   const context = isLww && read ? withTimestampAtLeast(draft.context, latestKnown(read)) : draft.context
   const isFuture = context !== EMPTY_CONTEXT && isInFuture(deps, latestTimestampIn(context))
-  if (!isFuture) return allocateAndWrite(deps, reach, started, draft, context, null)
+  if (!isFuture) return allocateAndWrite(deps, started, draft, context, null)
   // A clock was ahead, so the context's timestamp is in the future. A replica accepts a write above a future timestamp
   // only if it already stores that timestamp, so the version that carries it is replicated first.
-  return followFutureContext(deps, reach, plan, context).then((skew) =>
-    allocateAndWrite(deps, reach, started, draft, skew.context, skew),
+  return followFutureContext(deps, plan, context).then((skew) =>
+    allocateAndWrite(deps, started, draft, skew.context, skew),
   )
 }
 
@@ -97,7 +95,6 @@ export function writeNewVersion(
  */
 function allocateAndWrite(
   deps: TimestampDeps,
-  reach: QuorumReachability,
   started: StartedRequest,
   draft: VersionDraft,
   context: CausalContext,
@@ -117,13 +114,13 @@ function allocateAndWrite(
 
   // 2. Write it to W replicas.
   const sentAt = deps.clock.monotonic()
-  return write(deps, reach, started, attempt).then(({ result, effectivePlan, hadLiveValue }) => {
+  return write(deps, started, attempt).then(({ result, effectivePlan, hadLiveValue }) => {
     const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven: mayLackVersion(read, skew) }
 
     // 3. In `lww`, make sure that no earlier write has a greater timestamp.
     if (orderOfWrite(settings, written, read, skew) !== 'may-be-superseded') return written
     if (draft.inTurn) return { ...written, isUnproven: true }
-    return reissueIfSuperseded(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
+    return reissueIfSuperseded(deps, { ...started, plan: effectivePlan }, draft, written, sentAt)
   })
 }
 
@@ -205,13 +202,12 @@ export function lifetimeOf(
  */
 export async function writeAgain(
   deps: TimestampDeps,
-  reach: QuorumReachability,
   started: StartedRequest,
   attempt: WriteAttempt,
   context: CausalContext,
 ): Promise<WrittenVersion> {
   invariant(attempt.intent === 'repair', 'an earlier attempt is resent as a repair, so its dot is never abandoned')
-  const again = await write(deps, reach, started, attempt)
+  const again = await write(deps, started, attempt)
   const isLatest =
     holds(attempt.keyState.versions, attempt.version.dot) && isProvenLatest(again.effectivePlan, again.result)
   return { ...again, attempt, context, isUnproven: policyOf(started.plan.settings).ordersByTimestamp && !isLatest }
@@ -220,7 +216,6 @@ export async function writeAgain(
 /** Checks whether a greater timestamp has superseded the `lww` write, and if so, writes it once more above that one. */
 async function reissueIfSuperseded(
   deps: TimestampDeps,
-  reach: QuorumReachability,
   started: StartedRequest,
   draft: VersionDraft,
   first: WrittenVersion,
@@ -238,10 +233,10 @@ async function reissueIfSuperseded(
     const winner = keyState.versions.find((other) => areDuplicateAttempts(other, version))
     if (winner === undefined) return { ...first, isUnproven: true }
     // The winning attempt may be on a single replica, so replicate it to a quorum.
-    const again = await writeAgain(deps, reach, started, { version: winner, keyState, intent: 'repair' }, first.context)
+    const again = await writeAgain(deps, started, { version: winner, keyState, intent: 'repair' }, first.context)
     return { ...again, hadLiveValue: first.hadLiveValue }
   }
-  const predecessor = await replicateIfInFuture(deps, reach, plan, known)
+  const predecessor = await replicateIfInFuture(deps, plan, known)
   // If the write was slow or this process paused, the write or its retry may have been read and overwritten meanwhile.
   // Reissuing the write would then apply it twice.
   const isSlow = deps.clock.monotonic() - sentAt > REISSUE_MS_MAX && !isInFuture(deps, latestKnown(known))
@@ -253,7 +248,7 @@ async function reissueIfSuperseded(
   )
   const attempt = allocate(deps, plan.name.partition, draft, context, predecessor)
   if (attempt === null) return outsideFence(deps, plan, 'unknown', context.timestamp)
-  const { result, effectivePlan } = await write(deps, reach, started, attempt)
+  const { result, effectivePlan } = await write(deps, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
   return {
     result: result.verdict.state === 'failed' ? withUnknownOutcome(result) : result,

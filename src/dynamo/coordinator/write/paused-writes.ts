@@ -15,7 +15,6 @@ import { emptyResult } from '../answers.ts'
 import type { Failure, PutOptions, RetryOptions } from '../operations.ts'
 import type { Pauses } from './pauses.ts'
 import { baseReadPlan, byPrimaries, withHalfTimeout, type KeyPlan } from '../plan.ts'
-import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import { type ReadingDeps, type ReadResult, readUnderCurrentSettings } from '../read/quorum-read.ts'
 
 export interface HeldUpDeps extends ReadingDeps {
@@ -63,12 +62,7 @@ function isBrief(pauses: Pauses, { arrivedAt = Infinity, delayedSince }: RetryOp
  * Reads the key again from at least a majority of its primaries. Returns null if the read fails or could miss a retry.
  * Waits for links unless every write's pause was brief.
  */
-export async function reread(
-  deps: HeldUpDeps,
-  reach: QuorumReachability,
-  plan: KeyPlan,
-  writes: readonly RetryOptions[],
-): Promise<Reread | null> {
+export async function reread(deps: HeldUpDeps, plan: KeyPlan, writes: readonly RetryOptions[]): Promise<Reread | null> {
   const isOptional = writes.every((write) => isBrief(deps.pauses, write))
   // While the only primary is paused, a retry is stored on a fallback, where this read cannot find it.
   const isAlone = plan.n === 1 && plan.primaries.includes(plan.self)
@@ -79,7 +73,7 @@ export async function reread(
     r: Math.max(asked.bucketR, effectiveQuorum('quorum', asked.n)),
     isBinding: false,
   })
-  const params = { reach: isOptional ? null : reach, readPlanOf, explanation: null }
+  const params = { waitsForLinks: !isOptional, readPlanOf, explanation: null }
   // Allow a second try, because the first may only discover that peers closed their links during the pause.
   for (let left = isOptional ? 1 : 2; left > 0; left--) {
     const beganAt = deps.clock.monotonic()

@@ -28,7 +28,7 @@ import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './
 import { idempotencyTokenOf } from './idempotency.ts'
 import type { Failure, PutOptions } from '../operations.ts'
 import { baseReadPlan, byPrimaries, withHalfTimeout, type KeyPlan } from '../plan.ts'
-import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
+import { countReachable, linksToWrite } from '../replicas/quorum-reachability.ts'
 import {
   type ReadUnderSettings,
   readUnderCurrentSettings,
@@ -75,19 +75,18 @@ export async function readBase(
   deps: HeldUpDeps,
   started: StartedRequest,
   options: PutOptions,
-  reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
   setUpFirst?: SetUpRound,
 ): Promise<PutBase | Failure> {
   const idempotencyToken = lastingTokenOf(started.plan, options)
-  const base = await findBase(deps, started, options, idempotencyToken, reach, expiries, setUpFirst)
+  const base = await findBase(deps, started, options, idempotencyToken, expiries, setUpFirst)
   if ('type' in base) return base
   const isNewIdempotentWrite = idempotencyToken !== null && base.attempt === null
   if (!isNewIdempotentWrite || heldSince(deps.pauses, options) === null) return base
 
   // A pause may have delayed the write, and its client may have retried it elsewhere meanwhile (`paused-writes.ts`).
   const { plan } = base.started
-  const fresh = await reread(deps, reach, plan, [options])
+  const fresh = await reread(deps, plan, [options])
   const keyState = fresh?.found.keyState ?? EMPTY_KEY_STATE
   const earlier = attemptOf(keyState, { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) })
   if (fresh && earlier === 'mismatch') return { type: 'idempotency-mismatch', receipt: readReceipt(plan, fresh.found) }
@@ -107,7 +106,6 @@ async function findBase(
   { plan: first, explanation }: StartedRequest,
   options: PutOptions,
   idempotencyToken: IdempotencyToken | null,
-  reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
   setUpFirst: SetUpRound | undefined,
 ): Promise<PutBase | Failure> {
@@ -125,8 +123,8 @@ async function findBase(
   const readPlanOf = (plan: KeyPlan): KeyPlan =>
     baseReadPlan(supersedesRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
   const { plan, found } = mustSucceed
-    ? await readBeforeWrite(deps, first, { reach, readPlanOf, mustInclude, explanation, setUpFirst })
-    : await readCurrent(deps, reach, first, mustInclude, explanation)
+    ? await readBeforeWrite(deps, first, { waitsForLinks: true, readPlanOf, mustInclude, explanation, setUpFirst })
+    : await readCurrent(deps, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')
     return mustSucceed
@@ -157,21 +155,20 @@ function maybeApplied(failure: Failure, asked: TokenInRequest | null): Failure {
  */
 export async function readCurrent(
   deps: ReadingDeps,
-  reach: QuorumReachability,
   first: KeyPlan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
 ): Promise<ReadUnderSettings & { readonly includesContext: boolean }> {
   // Wait for the links that the write needs anyway, but not for a read quorum.
-  await reach.enoughToWrite(first)
+  await linksToWrite(deps, first)
   const readPlanOf = (plan: KeyPlan): KeyPlan => withHalfTimeout(plan, deps.clock.monotonic())
-  const bestEffort = { reach: null, readPlanOf, explanation }
+  const bestEffort = { waitsForLinks: false, readPlanOf, explanation }
   let last = await readBeforeWrite(deps, first, { ...bestEffort, mustInclude })
   if (last.found.type === 'read') return { ...last, includesContext: true }
   if (last.found.type === 'context-not-reached') last = await readUnderCurrentSettings(deps, last.plan, bestEffort)
   // Try all reachable replicas, then any single one. Each try may use half of the remaining time, so there are only
   // two.
-  const most = reach.count(byPrimaries(last.plan), last.plan.r - 1)
+  const most = countReachable(deps, byPrimaries(last.plan), last.plan.r - 1)
   for (const r of new Set([Math.max(1, most), 1])) {
     if (last.found.type === 'read') break
     // N may have fallen since `r` was chosen.

@@ -18,7 +18,7 @@ import type { Explanation } from '../explanation.ts'
 import type { SharedFanOuts } from '../replicas/fan-out.ts'
 import type { RefusalReason } from '../../../support/protocol/messages.ts'
 import { hasClusterChanged, type KeyPlan, planAgain } from '../plan.ts'
-import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
+import { canWrite, linksToWrite, type ReachDeps } from '../replicas/quorum-reachability.ts'
 import type { OutgoingWrite } from '../replicas/replica-answers.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import { isNotApplied, priorState, withUnknownOutcome, type WriteRoundResult } from '../write-result.ts'
@@ -42,7 +42,7 @@ export interface WriteAttempt {
   readonly inTurn?: DeliveryOrder | undefined
 }
 
-export interface WritingDeps extends RoundDeps {
+export interface WritingDeps extends RoundDeps, ReachDeps {
   readonly clusterView: () => ClusterView | null
   /** Returns the reason why this node is not serving, or null if it is. */
   readonly notServing: () => string | null
@@ -72,13 +72,8 @@ const ROUNDS_MAX = 5
 const LINK_RETRIES_MAX = 2
 const NO_RESULTS: readonly WriteRoundResult[] = []
 
-export function write(
-  deps: WritingDeps,
-  reach: QuorumReachability,
-  started: StartedRequest,
-  attempt: WriteAttempt,
-): Promise<QuorumWriteResult> {
-  return new Promise((resolve) => new QuorumWrite(deps, reach, started, attempt, resolve).nextRound())
+export function write(deps: WritingDeps, started: StartedRequest, attempt: WriteAttempt): Promise<QuorumWriteResult> {
+  return new Promise((resolve) => new QuorumWrite(deps, started, attempt, resolve).nextRound())
 }
 
 /**
@@ -93,7 +88,6 @@ class QuorumWrite implements RoundOwner {
   readonly explanation: Explanation | null
   readonly inTurn: DeliveryOrder | undefined
   readonly #deps: WritingDeps
-  readonly #reach: QuorumReachability
   /** Resolves the caller's promise. Null once the caller has its result. */
   #resolve: ((result: Eventually<QuorumWriteResult>) => void) | null
   readonly #endProgress: () => void
@@ -109,7 +103,6 @@ class QuorumWrite implements RoundOwner {
 
   constructor(
     deps: WritingDeps,
-    reach: QuorumReachability,
     { plan, explanation }: StartedRequest,
     attempt: WriteAttempt,
     resolve: (result: Eventually<QuorumWriteResult>) => void,
@@ -117,7 +110,6 @@ class QuorumWrite implements RoundOwner {
     this.explanation = explanation
     this.inTurn = attempt.inTurn
     this.#deps = deps
-    this.#reach = reach
     this.#resolve = resolve
     this.#endProgress = deps.inProgress(attempt.version.dot)
     this.#plan = plan
@@ -128,7 +120,7 @@ class QuorumWrite implements RoundOwner {
     this.#round++
     try {
       invariant(this.#round <= ROUNDS_MAX, 'a write has a limited number of rounds')
-      const linksComingUp = this.#reach.enoughToWrite(this.#plan)
+      const linksComingUp = linksToWrite(this.#deps, this.#plan)
       if (linksComingUp === undefined) this.#runRound()
       else this.#runRoundAfter(linksComingUp).catch((error: unknown) => this.#fail(error))
     } catch (error) {
@@ -142,7 +134,7 @@ class QuorumWrite implements RoundOwner {
    */
   async #runRoundAfter(linksComingUp: Promise<void>): Promise<void> {
     await linksComingUp
-    if (this.#round > 1 || this.#reach.canWrite(this.#plan)) this.#runRound()
+    if (this.#round > 1 || canWrite(this.#deps, this.#plan)) this.#runRound()
     else this.#report(unsent(this.#deps, this.#plan, this.explanation))
   }
 
@@ -196,7 +188,7 @@ class QuorumWrite implements RoundOwner {
 
     // Links broke during the round, and may come back in time.
     const mayReconnect = this.#round <= LINK_RETRIES_MAX && isInterrupted(result)
-    if (mayReconnect && (await linksRecover(this.#deps, this.#reach, nextPlan))) return attempt
+    if (mayReconnect && (await linksRecover(this.#deps, nextPlan))) return attempt
 
     // A client is retrying a write whose actor has since been retired. Every primary has that write, so the refusal is
     // about other versions in the key state. Anti-entropy delivers those, and an empty state gets the acknowledgements.
@@ -306,13 +298,9 @@ function isInterrupted({ verdict, tally }: WriteRoundResult): boolean {
  * Waits for broken links to reconnect, and returns whether enough did in time. After a process pause, all may break
  * briefly.
  */
-async function linksRecover(
-  { clock, notServing }: WritingDeps,
-  reach: QuorumReachability,
-  plan: KeyPlan,
-): Promise<boolean> {
+async function linksRecover(deps: WritingDeps, plan: KeyPlan): Promise<boolean> {
   // This node closed the links itself because it is shutting down.
-  if (notServing() !== null) return false
-  await reach.enoughToWrite(plan)
-  return reach.canWrite(plan) && clock.monotonic() < plan.deadlineAt
+  if (deps.notServing() !== null) return false
+  await linksToWrite(deps, plan)
+  return canWrite(deps, plan) && deps.clock.monotonic() < plan.deadlineAt
 }

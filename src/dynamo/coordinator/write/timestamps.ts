@@ -22,7 +22,6 @@ import type { Written } from '../../replica/write-reply.ts'
 import type { Pauses } from './pauses.ts'
 import type { KeyPlan } from '../plan.ts'
 import { readCurrent } from './put-base.ts'
-import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import type { Answered } from '../replicas/replica-answers.ts'
 import type { ReadingDeps } from '../read/quorum-read.ts'
 import { type KnownKeyState, knownTo, readEach } from '../read/read-primaries.ts'
@@ -58,13 +57,12 @@ export interface PreparedContext {
 /** Prepares a write under a context whose timestamp is in the future. */
 export async function followFutureContext(
   deps: TimestampDeps,
-  reach: QuorumReachability,
   plan: KeyPlan,
   context: CausalContext,
 ): Promise<PreparedContext> {
-  const { found, includesContext } = await readCurrent(deps, reach, plan, context.seen, null)
+  const { found, includesContext } = await readCurrent(deps, plan, context.seen, null)
   const known = found.type === 'read' ? found : NOTHING_KNOWN
-  const predecessor = await replicateIfInFuture(deps, reach, plan, known)
+  const predecessor = await replicateIfInFuture(deps, plan, known)
   const isLww = policyOf(plan.settings).ordersByTimestamp
   const stored = latestKnown(known)
   // In `lww`, a lower timestamp would lose to a version that the client saw and this read missed, so keep the context.
@@ -85,7 +83,6 @@ export async function followFutureContext(
  */
 export async function replicateIfInFuture(
   deps: TimestampDeps,
-  reach: QuorumReachability,
   plan: KeyPlan,
   known: KnownKeyState,
 ): Promise<KeyState | undefined> {
@@ -94,14 +91,14 @@ export async function replicateIfInFuture(
   const started = { plan: { ...plan, deadlineAt: halfway(deps, plan) }, explanation: null }
   const held = known.keyState.versions.toSorted(compareByTimestamp).at(-1)
   if (held?.timestamp === timestamp) {
-    await write(deps, reach, started, { version: held, keyState: known.keyState, intent: 'repair' })
+    await write(deps, started, { version: held, keyState: known.keyState, intent: 'repair' })
     return known.keyState
   }
   // The timestamp comes from an eviction mark, so replicate it as a tombstone, which hides only what the mark does.
   const dot = deps.dotAllocator.next(plan.name.partition)
   const version: Version = { dot, timestamp, expiresAtMs: null, token: null, content: null }
   const keyState = writeKeyState(version, DotSet.empty(), [])
-  const { result } = await write(deps, reach, started, { version, keyState, intent: 'repair' })
+  const { result } = await write(deps, started, { version, keyState, intent: 'repair' })
   if (!isNotApplied(result)) return keyState
   deps.dotAllocator.abandon(plan.name.partition, dot)
   return undefined
