@@ -31,7 +31,7 @@ export class MembershipChanges {
     const { membership, clusterViewCache, buckets, links, featureLevels, pushPull, detector, gossip } = this.#deps
     const { table, ring } = membership
     if (table && ring) clusterViewCache.update({ table, ring, buckets })
-    links.membersChanged()
+    links.dialing.dialMissing()
     featureLevels.persist()
     const beginsTransition = before !== null && table?.transitions.isBegunSince(before.transitions) === true
     for (const listener of this.#listeners) listener({ beginsTransition })

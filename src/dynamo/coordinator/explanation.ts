@@ -9,7 +9,7 @@ import type { PendingWrite } from './replicas/replicas.ts'
 
 export class Explanation {
   readonly #clock: Clock
-  readonly #entries: ExplainEntry[] = []
+  readonly entries: ExplainEntry[] = []
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -26,7 +26,7 @@ export class Explanation {
     startedAt: number,
     keyState: KeyState | null = null,
   ): void {
-    this.#entries.push({
+    this.entries.push({
       node,
       role: fallbackFor === null ? 'home' : 'fallback',
       answer,
@@ -43,10 +43,6 @@ export class Explanation {
       request.done(answer, node)
     }
     return { ...request, done }
-  }
-
-  get entries(): readonly ExplainEntry[] {
-    return this.#entries
   }
 }
 

@@ -3,12 +3,11 @@
 // Invariant: each target has at most one attempt in progress, and failed attempts back off.
 
 import { reportIfBug } from '../../errors.ts'
-import type { Clock, Timer } from '../../support/ports/clock.ts'
-import type { Random } from '../../support/ports/random.ts'
+import type { Timer } from '../../support/ports/clock.ts'
 import type { HelloFrame } from '../../support/protocol/messages.ts'
 import { Backoff } from './backoff.ts'
 import { type JoinProblem, MEMBER_AT_OWN_ADDRESS, MEMBER_UNRESOLVED, OWN_ADDRESS, UNRESOLVED } from './join-problems.ts'
-import type { LinkSettings } from './settings.ts'
+import type { LinkEnvironment } from './settings.ts'
 
 export type DialOutcome =
   | { readonly kind: 'open'; readonly found: string }
@@ -20,10 +19,7 @@ export interface FailedDial {
   readonly problem: JoinProblem
 }
 
-export interface DialingOptions {
-  readonly clock: Clock
-  readonly random: Random
-  readonly settings: LinkSettings
+export interface DialingOptions extends Pick<LinkEnvironment, 'clock' | 'random' | 'settings'> {
   readonly seeds: readonly string[]
   readonly resolve: (hostPort: string) => Promise<readonly string[]>
   readonly self: () => string
@@ -129,10 +125,12 @@ export class Dialing implements SeedAnswers {
     return [...this.#problems.values()].sort((a, b) => rank(a) - rank(b)).map(({ sentence }) => sentence)
   }
 
+  /** The first of `problems` in which another cluster refuses this node, or null. */
   get refusal(): string | null {
     return this.#problems.values().find(({ problem }) => problem.isRefusal)?.sentence ?? null
   }
 
+  /** Why the last attempt to link with the member failed. Null if it is linked, or the reason is unknown. */
   failureOf(member: string): FailedDial | null {
     return this.#targets.get(member)?.failure ?? null
   }
@@ -187,7 +185,7 @@ export class Dialing implements SeedAnswers {
       target.addresses = [...target.addresses.slice(0, LEARNED_MAX - 1), address]
   }
 
-  /** Schedules an attempt for each unlinked member that has none pending. */
+  /** Schedules an attempt for each unlinked member that has none pending. Call when the member table has changed. */
   dialMissing(): void {
     if (!this.#running) return
     const self = this.#options.self()

@@ -50,9 +50,11 @@ export class Handshake {
   readonly #expected: string | null
   readonly #secrets: readonly string[]
   readonly #isEncrypted: boolean
-  #peer: HelloFrame | null = null
+  /** The peer's hello, which may not be authenticated yet. */
+  claimed: HelloFrame | null = null
   #transcript: Uint8Array = new Uint8Array(0)
-  #isProven = false
+  /** Whether the peer has proven the secret. Until then nothing that it sent can be trusted. */
+  isProven = false
 
   /**
    * `expected` is the member that the connection was opened for. The first secret signs this side's proof; any of them
@@ -86,24 +88,14 @@ export class Handshake {
     return this.#sent
   }
 
-  /** The peer's hello, which may not be authenticated yet. */
-  get claimed(): HelloFrame | null {
-    return this.#peer
-  }
-
-  /** Whether the peer has proven the secret. Until then nothing that it sent can be trusted. */
-  get isProven(): boolean {
-    return this.#isProven
-  }
-
   receive(frame: Frame, body: Uint8Array): HandshakeStep {
-    if (frame.type === 'hello' && this.#peer === null) return this.#receiveHello(frame, body)
-    if (frame.type === 'proof' && this.#peer !== null) return this.#receiveProof(frame, this.#peer)
+    if (frame.type === 'hello' && this.claimed === null) return this.#receiveHello(frame, body)
+    if (frame.type === 'proof' && this.claimed !== null) return this.#receiveProof(frame, this.claimed)
     return refuse('protocol', `${frame.type} during the handshake`)
   }
 
   #receiveHello(hello: HelloFrame, body: Uint8Array): HandshakeStep {
-    this.#peer = hello
+    this.claimed = hello
     const mine = this.hello
     const sent = this.#sent ?? this.#sendHello(isForeign(hello, mine))
     if (Buffer.compare(hello.nonce, mine.nonce) === 0)
@@ -129,7 +121,7 @@ export class Handshake {
       const isForThisNode = hello.to === null || hello.to === mine.name
       return isForThisNode ? { step: 'foreign', hello } : refuse('wrong-cluster', CLUSTER_IDS_DIFFER)
     }
-    this.#isProven = true
+    this.isProven = true
     if (hello.name === mine.name && hello.storage === mine.storage) {
       if (incarnationOf(hello) === incarnationOf(mine)) return { step: 'self' }
       const detail = `another process is already running as ${hello.name}; this node's data directory is a copy of that one's`

@@ -27,10 +27,12 @@ export class Impairment {
     return this.#cut.size > 0 && this.#cut.has(member)
   }
 
+  /** Silently drops all traffic to and from these members, and no longer that of any other. */
   setCut(members: readonly string[]): void {
     this.#cut = new Set(members)
   }
 
+  /** Delays every frame, and drops it with probability `dropRate`. */
   set(delayMs: number, dropRate: number): void {
     this.#delayMs = delayMs
     this.#dropRate = dropRate

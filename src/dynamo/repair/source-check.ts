@@ -30,7 +30,7 @@ export interface SourceCheckDeps {
   readonly buckets: {
     readonly settingsInUse: readonly BucketSettings[]
     /** Exchanges bucket tables with the members, and resolves with those that did not answer. */
-    exchangeTables(members: readonly string[]): Promise<readonly string[]>
+    readonly peers: { exchangeTables(members: readonly string[]): Promise<readonly string[]> }
   }
   readonly losses: {
     readonly isDamaged: boolean
@@ -90,7 +90,7 @@ export class SourceCheck {
     this.#wasRebuilding.delete(peer)
     const [answer, unanswered] = await Promise.all([
       askPeer(peers, peer, { type: 'probe', member: peer }, budgetMs),
-      buckets.exchangeTables([peer]),
+      buckets.peers.exchangeTables([peer]),
     ])
     if (answer === null || unanswered.length > 0) return
     const isRebuilding = answer.reply.bootstrapping

@@ -8,7 +8,7 @@ export async function recoverModes(components: Components, budgetMs: number): Pr
   if (buckets.unknownModes.buckets.length === 0) return
   const { answered, missing } = await pollHeldBuckets(components, budgetMs)
   const intact = answered.filter((member) => !missing.includes(member))
-  const silent = await buckets.exchangeTables(intact)
+  const silent = await buckets.peers.exchangeTables(intact)
   if (silent.length < intact.length) buckets.unknownModes.noteIntactTable()
   buckets.unknownModes.adoptGenerations()
 }

@@ -26,7 +26,7 @@ export interface PeerRequestDeps {
     readonly table: { readonly digest: string; readonly syncDigest: string } | null
     readonly encoded: Uint8Array
   }
-  readonly buckets: { encode(): Uint8Array }
+  readonly buckets: { readonly message: Uint8Array }
 }
 
 export class PeerRequests {
@@ -82,7 +82,7 @@ export class PeerRequests {
   refuse(reason: RefusalReason): Refusal {
     const { membership, buckets } = this.#deps
     if (reason === 'stale-members') return { type: 'refused', reason, correction: membership.encoded }
-    return { type: 'refused', reason, correction: reason === 'stale-settings' ? buckets.encode() : null }
+    return { type: 'refused', reason, correction: reason === 'stale-settings' ? buckets.message : null }
   }
 
   #guard(request: Request): Refusal | null {

@@ -111,7 +111,7 @@ test.each<[string, Side, Side, string | null, string | null]>([
   ],
 ])('nodes refuse %s, and log why', async (_, dialing, accepting, ofDialer, ofAcceptor) => {
   const { dialer, acceptor } = await pair(dialing, accepting)
-  if (ofDialer !== null) await vi.waitUntil(() => dialer.links.joinProblems.join().includes(ofDialer), WITHIN_MS)
+  if (ofDialer !== null) await vi.waitUntil(() => dialer.links.dialing.problems.join().includes(ofDialer), WITHIN_MS)
   if (ofAcceptor !== null) await vi.waitUntil(() => acceptor.logger.text().includes(ofAcceptor), WITHIN_MS)
   expect([dialer.links.counters.opened, acceptor.links.counters.opened]).toEqual([0, 0])
 })

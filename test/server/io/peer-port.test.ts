@@ -149,7 +149,7 @@ describe('links over sockets', () => {
     }
     const a = await start('a')
     const b = await start('b')
-    a.membersChanged()
+    a.dialing.dialMissing()
     await vi.waitUntil(() => a.reachable('b') && b.reachable('a'), WITHIN_MS)
     const sizes = [0, 1, 1000, 100_000, 16 * 1024 * 1024]
     const answers = await Promise.all(

@@ -62,7 +62,11 @@ export class BucketCatalog {
   #encoded: EncodedBucketTable
   /** The cached `message`. Null until it is needed, because members usually exchange only the changed entries. */
   #message: Buffer | null = null
-  #hasReceivedTable = false
+  /**
+   * Whether a table has been merged since the start. Until then a node with a new storage knows only the default
+   * settings.
+   */
+  hasReceivedTable = false
 
   constructor(storage: Storage, defaults: () => BucketSettings) {
     this.#storage = storage
@@ -156,14 +160,6 @@ export class BucketCatalog {
     return this.#index.deletedNames
   }
 
-  /**
-   * Whether a table has been merged since the start. Until then a node with a new storage knows only the default
-   * settings.
-   */
-  get hasReceivedTable(): boolean {
-    return this.#hasReceivedTable
-  }
-
   /** The listener runs after the table has changed, once for each changed entry. */
   onChange(listener: ChangeListener): void {
     this.#listeners.push(listener)
@@ -215,7 +211,7 @@ export class BucketCatalog {
   /** Merges a peer's reply if it is a table. Throws `MalformedBytes`. */
   mergeMessage(bytes: Uint8Array): void {
     if (bytes[0] !== TABLE) return
-    if (this.equalsMessage(bytes)) this.#hasReceivedTable = true
+    if (this.equalsMessage(bytes)) this.hasReceivedTable = true
     else this.#merge(decodeBucketTable(bytes.subarray(1)))
   }
 
@@ -229,7 +225,7 @@ export class BucketCatalog {
   }
 
   #merge(theirs: BucketTable): void {
-    this.#hasReceivedTable = true
+    this.hasReceivedTable = true
     const changed: { bucket: string; before: BucketEntry | undefined; after: BucketEntry }[] = []
     for (const [bucket, entry] of theirs) {
       const before = this.#table.get(bucket)

@@ -64,10 +64,11 @@ const NO_PARTITIONS: Uint8Array = Buffer.alloc(0)
 export class LossTable {
   readonly #deps: LossTableDeps
   readonly #losses = new Map<string, Loss>()
-  #open: readonly Loss[] = []
+  open: readonly Loss[] = []
   /** The open losses that were caused by damage and name partitions. */
   #damages: readonly Loss[] = []
-  #revision = 0
+  /** A counter of the table's changes since this process started. */
+  revision = 0
 
   constructor(deps: LossTableDeps) {
     this.#deps = deps
@@ -80,18 +81,9 @@ export class LossTable {
     this.#index()
   }
 
-  /** A counter of the table's changes since this process started. */
-  get revision(): number {
-    return this.#revision
-  }
-
   /** All losses, newest first. */
   get all(): readonly Loss[] {
     return [...this.#losses.values()].sort((a, b) => b.foundAtMs - a.foundAtMs || compareText(a.id, b.id))
-  }
-
-  get open(): readonly Loss[] {
-    return this.#open
   }
 
   get hasLostPartitions(): boolean {
@@ -117,7 +109,7 @@ export class LossTable {
   }
 
   /** Those of `losses` that may include keys of the bucket. A loss that names no partitions may include any key. */
-  affecting({ ring, settingsOf }: ClusterView, bucket: string, losses: readonly Loss[] = this.#open): readonly Loss[] {
+  affecting({ ring, settingsOf }: ClusterView, bucket: string, losses: readonly Loss[] = this.open): readonly Loss[] {
     const { settings } = settingsOf(bucket)
     const hasPartitionOfBucket = ({ partitions }: Loss): boolean => {
       for (let at = 0; at < ring.partitions; at++) if (hasBit(partitions, partitionId(at, settings.n))) return true
@@ -236,7 +228,7 @@ export class LossTable {
       hasChanged ||= known !== undefined || this.#losses.has(loss.id)
     }
     if (!hasChanged) return
-    this.#revision++
+    this.revision++
     this.#index()
   }
 
@@ -258,8 +250,8 @@ export class LossTable {
   }
 
   #index(): void {
-    this.#open = this.all.filter(({ isSettled }) => !isSettled)
-    this.#damages = this.#open.filter(hidesKeys)
+    this.open = this.all.filter(({ isSettled }) => !isSettled)
+    this.#damages = this.open.filter(hidesKeys)
   }
 }
 

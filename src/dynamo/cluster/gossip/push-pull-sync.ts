@@ -49,7 +49,7 @@ export class PushPullSync {
     // then on, `gossip.ts` spreads the changes, and asks for a sync if a difference persists.
     membership.noteRevision(member, revision)
     if (membership.table === null || revision === '') background(this.#exchangeOrJoin(member, 'members'))
-    buckets.noteDigest(member, bucketDigest)
+    buckets.peers.noteDigest(member, bucketDigest)
     if (bucketDigest !== buckets.digest) background(this.#exchangeOrJoin(member, 'settings'))
     else this.#deps.onBucketTable(member)
   }
@@ -74,7 +74,7 @@ export class PushPullSync {
     const { membership, buckets, onBucketTable } = this.#deps
     if (correction === null) return this.#exchangeOrJoin(member, what)
     if (what === 'settings') {
-      await buckets.mergeFrom(member, correction)
+      await buckets.peers.mergeFrom(member, correction)
       onBucketTable(member)
       return this.#exchangeOrJoin(member, what)
     }
@@ -101,7 +101,7 @@ export class PushPullSync {
         const { reply } = await peers.request(member, { type: 'members', table: membership.encoded }, { budgetMs })
         if (reply.type === 'members') membership.receive(member, decodeTable(reply.table))
       } else {
-        const silent = await buckets.exchangeTables([member])
+        const silent = await buckets.peers.exchangeTables([member])
         if (silent.length === 0) onBucketTable(member)
       }
     } catch (error) {

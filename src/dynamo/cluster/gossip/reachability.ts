@@ -3,7 +3,7 @@
 // not use the result: they judge by this node's own links. Membership is not affected either.
 // Invariant: a node that reaches no other member suspects none, because it is more likely cut off itself.
 
-import type { FailureDetector, Liveness } from '../../../core/membership/failure-detector.ts'
+import type { FailureDetector } from '../../../core/membership/failure-detector.ts'
 import { askPeer, type Peers } from '../../link/peers.ts'
 import { ProbeOrder } from '../../link/probe-order.ts'
 import type { Clock } from '../../../support/ports/clock.ts'
@@ -72,11 +72,6 @@ export class Reachability {
   isNew(member: string): boolean {
     const { clock, reportValidMs } = this.#deps
     return clock.monotonic() - (this.#knownSince.get(member) ?? Infinity) < reportValidMs
-  }
-
-  /** The member's state according to the gossiped failure detector. */
-  livenessOf(member: string): Liveness {
-    return this.#deps.detector.livenessOf(member)
   }
 
   /** The storage that an indirect probe recently reached under this name, or null. */

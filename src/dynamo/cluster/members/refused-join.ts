@@ -16,7 +16,7 @@ import type { LostCluster } from './lost-cluster.ts'
 export interface RefusedJoinDeps {
   readonly self: string
   readonly storage: Storage
-  readonly links: Pick<PeerLinks, 'joinRefusal' | 'seeds'>
+  readonly links: Pick<PeerLinks, 'dialing'>
   readonly lostCluster: LostCluster
   readonly table: () => MemberTable | null
   readonly onFatal: (error: QuorateError) => void
@@ -32,18 +32,18 @@ export class RefusedJoin {
 
   /** Whether the first answer of a `--join` address may still stop this node. */
   get awaitsAnswer(): boolean {
-    return this.#mayStop && !this.#deps.links.seeds.haveBeenTried
+    return this.#mayStop && !this.#deps.links.dialing.haveBeenTried
   }
 
   get findings(): Finding[] {
     const { self, table, links } = this.#deps
     const isOnlyNode = table()?.names.every((name) => nodeNameOf(name) === nodeNameOf(self))
-    if (!isOnlyNode || links.joinRefusal === null) return []
+    if (!isOnlyNode || links.dialing.refusal === null) return []
     return [
       finding(
         'join-refused',
         `${self} is refused by the cluster that it was told to join, and serves its own.`,
-        `To join, export its keys and move its directory aside; to stay, drop --join. ${links.joinRefusal}`,
+        `To join, export its keys and move its directory aside; to stay, drop --join. ${links.dialing.refusal}`,
         [self],
       ),
     ]
@@ -53,9 +53,9 @@ export class RefusedJoin {
   stopIfEmpty(): void {
     const { self, storage, links, onFatal } = this.#deps
     this.#hasHeldKeys ||= storage.memtable.totalKeys > 0
-    if (!this.#mayStop || links.joinRefusal === null) return
+    if (!this.#mayStop || links.dialing.refusal === null) return
     const message =
-      `${self} has formed a cluster of its own, which holds no keys, and ${links.joinRefusal}. ` +
+      `${self} has formed a cluster of its own, which holds no keys, and ${links.dialing.refusal}. ` +
       `To join, move the data directory aside and start ${self} again with --join and without --expect. ` +
       'To keep its own cluster, start it without --join.'
     onFatal(new QuorateError('cluster', message))

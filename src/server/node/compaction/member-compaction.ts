@@ -173,7 +173,7 @@ export class MemberCompaction {
     let failures: readonly string[] = []
     const isSynced = await this.#untilNone(run, async () => {
       behind = behind.filter((member) => !run.skipped.has(member))
-      const silent = await buckets.exchangeTables(behind)
+      const silent = await buckets.peers.exchangeTables(behind)
       failures = await repairScheduler.freshRound()
       behind = behind.filter((member) => silent.includes(member) || antiEntropy.syncedAt(member) < startedAt)
       return behind.length

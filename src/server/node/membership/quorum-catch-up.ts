@@ -29,7 +29,7 @@ export class QuorumCatchUp {
 
     const subject = this.#subject
     if (this.#told?.subject !== subject) {
-      const silent = await buckets.exchangeTables(others)
+      const silent = await buckets.peers.exchangeTables(others)
       if (silent.length > 0) return
       this.#told = { at: clock.monotonic(), subject }
     }

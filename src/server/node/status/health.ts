@@ -34,7 +34,7 @@ export function healthOf(
       ring,
       factors: buckets.replicationFactors,
       isConnecting: (name) => isConnecting(components, name),
-      failedDialOf: (name) => components.links.failedDialOf(name),
+      failedDialOf: (name) => components.links.dialing.failureOf(name),
       adviceOnDead: (dead, force) => adviceOnDead(components, dead, force),
     }),
     ...changeFindings(state),

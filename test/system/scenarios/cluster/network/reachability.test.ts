@@ -63,7 +63,7 @@ test('an isolated node is reported as unreachable, reports no other node as down
   await scenario.until(() => [r1, r2, f].every((host) => from(host, r0) === 'here' && from(r0, host) === 'here'))
   await cluster.time.runFor(1000)
   const livenessStates = cluster.hosts.flatMap(({ node }) =>
-    cluster.hosts.map(({ name }) => node?.components?.reachability.livenessOf(name)),
+    cluster.hosts.map(({ name }) => node?.components?.detector.livenessOf(name)),
   )
   expect(new Set(livenessStates)).toEqual(new Set(['alive']))
 })
