@@ -39,7 +39,7 @@ export class FailureDetector {
   #members: ReadonlySet<string> = new Set()
   readonly #known = new Map<string, Known>()
   /** Rumors for the next call of `news`. */
-  #news: Rumor[] = []
+  readonly #news: Rumor[] = []
   #incarnation = 0
 
   constructor(self: string, params: SuspicionParams) {
@@ -91,9 +91,7 @@ export class FailureDetector {
 
   /** Returns the rumors learned since the last call, for gossiping. */
   news(): readonly Rumor[] {
-    const news = this.#news
-    this.#news = []
-    return news
+    return this.#news.splice(0)
   }
 
   /** Handles a rumor about this node, refuting it unless it says `alive`. */

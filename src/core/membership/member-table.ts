@@ -216,13 +216,9 @@ export class MemberTable {
     const generation = same ? known.generation : known.generation + 1
     const addressVersion = same ? known.addressVersion + 1 : 1
     const announced: Member = { ...identityOf(identity), since: known.since, generation, addressVersion }
-    return new MemberTable(
-      this.clusterId,
-      this.params,
-      this.members.map((member) => (member.name === name ? announced : member)),
-      same ? this.transitions : this.transitions.retract(name),
-      this.epochs,
-    )
+    const members = this.members.map((member) => (member.name === name ? announced : member))
+    const transitions = same ? this.transitions : this.transitions.retract(name)
+    return new MemberTable(this.clusterId, this.params, members, transitions, this.epochs)
   }
 
   /** The result is cached because every new link needs it. Callers must not modify it. */

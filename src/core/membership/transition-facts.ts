@@ -53,17 +53,11 @@ const ORDER_SWITCHES = 'order switches'
 export function encodeFacts(facts: Facts): Buffer {
   const { initialMembers, agreed, committed, proposals, cancellations, writeOffs } = facts
   const acks = new Map(facts.acks)
-  for (const [storage, writeOff] of writeOffs)
-    acks.set(WRITE_OFF + storage, {
-      transition: writeOff.request,
-      step: 'has-all-data',
-      of: '',
-      revision: rankOf(writeOff),
-    })
-  for (const [transition, stage] of facts.reopenings)
-    acks.set(REOPENED + transition, { transition, step: 'has-all-data', of: '', revision: stage })
-  if (facts.orderSwitches > 0)
-    acks.set(ORDER_SWITCHES, { transition: 0, step: 'has-all-data', of: '', revision: facts.orderSwitches })
+  const addAsAck = (name: string, transition: number, revision: number): void =>
+    void acks.set(name, { transition, step: 'has-all-data', of: '', revision })
+  for (const [storage, writeOff] of writeOffs) addAsAck(WRITE_OFF + storage, writeOff.request, rankOf(writeOff))
+  for (const [transition, stage] of facts.reopenings) addAsAck(REOPENED + transition, transition, stage)
+  if (facts.orderSwitches > 0) addAsAck(ORDER_SWITCHES, 0, facts.orderSwitches)
   const writer = new ByteWriter(1024)
   const writeChange = (change: Change): void => writer.text(textOf(change))
   writer.list(initialMembers.ringMembers, ({ name, weight, zone }) => writeChange({ type: 'set', name, weight, zone }))

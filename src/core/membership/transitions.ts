@@ -365,9 +365,7 @@ export class Transitions {
 
   /** The members that leave or are removed by current or pending changes. */
   get leaving(): readonly string[] {
-    const going = readyChanges(this.#upcomingChanges, this.next).filter(
-      ({ type }) => type === 'leave' || type === 'remove',
-    )
+    const going = readyChanges(this.#upcomingChanges, this.next).filter(isDeparture)
     return [...new Set(going.map(({ name }) => name))]
   }
 

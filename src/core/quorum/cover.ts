@@ -3,8 +3,7 @@
 // and the members outside a cover cannot complete a strict operation. A majority of the members has neither property.
 
 import type { BucketSettings, Level } from '../membership/bucket-settings.ts'
-import { partitionId } from '../ring/partition.ts'
-import type { Primaries, Ring } from '../ring/ring.ts'
+import type { Ring } from '../ring/ring.ts'
 import { effectiveQuorum } from './level.ts'
 
 /** Whether the members other than `absent` are a cover of the bucket. */
@@ -23,7 +22,7 @@ export function hasMajorities(ring: Ring, n: number, absent: readonly string[]):
  * weaker than a cover, but enough to see every acknowledged write that went to primary replicas.
  */
 export function readersOverlapWrites(ring: Ring, { n, w }: BucketSettings, absent: readonly string[]): boolean {
-  return partitionsOf(ring, n).every(({ readers }) => overlaps(readers, w, absent))
+  return ring.allQuorums(n).every(({ readers }) => overlaps(readers, w, absent))
 }
 
 function overlaps(replicas: readonly string[], w: Level, absent: readonly string[]): boolean {
@@ -35,11 +34,7 @@ function countIn(replicas: readonly string[], members: readonly string[]): numbe
 }
 
 function replicaSets(ring: Ring, n: number): (readonly string[])[] {
-  return partitionsOf(ring, n).flatMap(({ readers, others }) => (others ? [readers, others] : [readers]))
-}
-
-function partitionsOf(ring: Ring, n: number): Primaries[] {
-  return Array.from({ length: ring.partitions }, (_, partition) => ring.quorumsOf(partitionId(partition, n)))
+  return ring.allQuorums(n).flatMap(({ readers, others }) => (others ? [readers, others] : [readers]))
 }
 
 /**
@@ -54,7 +49,7 @@ export function holdersOfOnlyCopies(
   const holders = new Set<string>()
   const distinct = new Map(buckets.map((settings) => [`${settings.n} ${settings.w}`, settings]))
   for (const { n, w } of distinct.values())
-    for (const { readers } of partitionsOf(ring, n))
+    for (const { readers } of ring.allQuorums(n))
       if (!overlaps(readers, w, members)) for (const replica of readers) holders.add(replica)
   return members.filter((member) => holders.has(member))
 }

@@ -58,15 +58,11 @@ export interface ReadCounts {
   readonly counted: readonly string[]
   readonly primaries: number
   readonly fallbackCount: number
-  /** For the receipt: all answers, including those that do not count toward R. */
-  readonly replied: number
 }
 
-export type ReadVerdict<Reason extends string = string> =
+export type ReadVerdict =
   | { readonly state: 'pending'; readonly counts: ReadCounts }
-  | { readonly state: 'met'; readonly counts: ReadCounts }
-  /** `reason` is set if all replicas that were asked refused for the same reason. */
-  | { readonly state: 'failed'; readonly counts: ReadCounts; readonly reason: Reason | null }
+  | { readonly state: 'met' | 'failed'; readonly counts: ReadCounts }
 
 export function beginRead<Reason extends string = string>(params: ReadParams): ReadTally<Reason> {
   invariant(params.required >= 1 && params.required <= params.primaries.length, 'R is from 1 to N')
@@ -112,24 +108,19 @@ function indexOf({ replicas }: ReadTally, name: string): number {
 }
 
 /** `live` says whether the answers so far merge to a live value. Fallbacks count only if they do. */
-export function readVerdict<Reason extends string>(tally: ReadTally<Reason>, live: boolean): ReadVerdict<Reason> {
+export function readVerdict(tally: ReadTally, live: boolean): ReadVerdict {
   const counts = readCounts(tally, live)
   if (counts.counted.length >= tally.params.required) return { state: 'met', counts }
   if (!tally.closed && mostPossible(tally, live) >= tally.params.required) return { state: 'pending', counts }
-  const asked = tally.replicas.filter(({ state }) => state !== 'unreachable')
-  const [first] = asked
-  const unanimous = asked.every(({ state, reason }) => state === 'refused' && reason === first?.reason)
-  return { state: 'failed', counts, reason: unanimous ? (first?.reason ?? null) : null }
+  return { state: 'failed', counts }
 }
 
 export function readCounts(tally: ReadTally, live: boolean): ReadCounts {
   const counted: string[] = []
-  let replied = 0
   let fallbackCount = 0
   for (const { replica, state } of tally.replicas) {
     if (state === 'complete') counted.push(replica)
     if (state === 'stood-in') fallbackCount++
-    if (isAnswer(state)) replied++
   }
   const primaries = counted.length
   if (fallbackCount > 0 && tally.params.sloppy && live) {
@@ -139,7 +130,7 @@ export function readCounts(tally: ReadTally, live: boolean): ReadCounts {
     }
   }
   invariant(counted.length <= tally.params.primaries.length, 'at most N replies count toward R')
-  return { counted, primaries, fallbackCount: counted.length - primaries, replied }
+  return { counted, primaries, fallbackCount: counted.length - primaries }
 }
 
 /** The number of replies that the read still needs. Counts like `readVerdict`, without listing the replicas. */

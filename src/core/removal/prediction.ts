@@ -99,7 +99,7 @@ function planOfFactor(
   conditions: ReadonlyMap<string, MemberCondition>,
 ): FactorPlan {
   const { transitions, params } = table
-  const { layouts, next, step } = transitions
+  const { layouts, layout, next, step } = transitions
   const levels = [...new Set(buckets.map(({ w }) => w))]
   // Assume that the change in progress has completed by then.
   const history = step === 'committed' ? layouts : [...layouts, next]
@@ -113,7 +113,7 @@ function planOfFactor(
   const start = undoesJoin ? current : before
   const historyAfter =
     undoesJoin || removesAllThatStay(table, changes)
-      ? [...layouts, layoutAfter(layouts.at(-1) ?? next, [...transitions.changes, ...withReplacements(table, changes)])]
+      ? [...layouts, layoutAfter(layout, [...transitions.changes, ...withReplacements(table, changes)])]
       : [...history, layoutAfter(next, withReplacements(table, changes))]
   const after = new Ring(historyAfter, params.partitions)
   // Include pending removals: two removals in a row are as risky as two at once.
@@ -262,20 +262,20 @@ export function memberThatMustStay(table: MemberTable, changes: readonly Change[
 
 /** Whether the member would still be in the ring after the changes in progress and the requested ones. */
 function leaveCannotHappen(table: MemberTable, requested: readonly Change[], leave: Change): boolean {
-  const { next, changes: inProgress, layouts } = table.transitions
+  const { next, changes: inProgress, layout } = table.transitions
   const isMember = ({ name }: { readonly name: string }): boolean => name === leave.name
   // Leaves that were requested on both sides of a network partition can name every member. One member must then stay,
   // and its leave blocks no other change.
   if (!requested.includes(leave) && next.ringMembers.some(isMember)) return false
   const changes = [...inProgress, ...withReplacements(table, requested)]
-  return layoutAfter(layouts.at(-1) ?? next, changes).ringMembers.some(isMember)
+  return layoutAfter(layout, changes).ringMembers.some(isMember)
 }
 
 /** Whether the removal would have no effect. That depends on which other members are removed with it. */
 function removalCannotHappen(table: MemberTable, requested: readonly Change[], removal: Change): boolean {
-  const { next, changes: inProgress, layouts } = table.transitions
+  const { next, changes: inProgress, layout } = table.transitions
   const changes = [...inProgress, ...withReplacements(table, requested)]
-  if (!removedBy(changes, layouts.at(-1) ?? next).has(removal.name)) return true
+  if (!removedBy(changes, layout).has(removal.name)) return true
   // A requested removal may miss the running transition, so it must also take effect in the next one.
   return requested.includes(removal) && !removedBy(requested, next).has(removal.name)
 }

@@ -4,7 +4,6 @@
 import type { BucketTable } from '../membership/bucket-entries.ts'
 import type { MemberRemoval } from '../membership/changes.ts'
 import type { MemberTable } from '../membership/member-table.ts'
-import { partitionId } from '../ring/partition.ts'
 import { Ring } from '../ring/ring.ts'
 
 /** The partitions of which only the removed members have a copy. */
@@ -73,14 +72,12 @@ function onlyCopiesOn({ table, factors, configured }: WayOutFacts, gone: readonl
   const ring = new Ring(layouts, params.partitions, step === 'committed' ? null : { layout: next, isRead: isCutover })
   const isGone = (name: string): boolean => gone.includes(name) || removed.has(name)
   const lost = factors.flatMap((n) =>
-    Array.from({ length: params.partitions }, (_, index) => ring.quorumsOf(partitionId(index, n))).flatMap(
-      ({ readers, others }) => {
-        if (!readers.every(isGone) || !readers.some((name) => gone.includes(name))) return []
-        const survivors = (others ?? []).filter((name) => !isGone(name))
-        if (!isCutover && survivors.some((name) => transitions.hasAllData(name))) return []
-        return [{ n, isAfterCommit: isCutover && survivors.length > 0 }]
-      },
-    ),
+    ring.allQuorums(n).flatMap(({ readers, others }) => {
+      if (!readers.every(isGone) || !readers.some((name) => gone.includes(name))) return []
+      const survivors = (others ?? []).filter((name) => !isGone(name))
+      if (!isCutover && survivors.some((name) => transitions.hasAllData(name))) return []
+      return [{ n, isAfterCommit: isCutover && survivors.length > 0 }]
+    }),
   )
   const lostFactors = [...new Set(lost.map(({ n }) => n))].sort((a, b) => a - b)
   const buckets = [...configured].filter(([, { settings }]) => lostFactors.includes(settings.n)).map(([name]) => name)

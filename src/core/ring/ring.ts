@@ -133,6 +133,11 @@ export class Ring {
     return this.#placed(id)
   }
 
+  /** `quorumsOf` for every partition with replication factor n. */
+  allQuorums(n: number): readonly Primaries[] {
+    return this.#placedFor(n)
+  }
+
   /**
    * Looks up a partition's replicas. Ids also come from peers and from files, so an id that this ring lacks is an error
    * and not a broken invariant.

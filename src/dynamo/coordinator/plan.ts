@@ -67,6 +67,7 @@ export interface OtherPrimaries {
 
 export interface StartDeps {
   readonly clusterView: () => ClusterView | null
+  /** Returns the reason why this node is not serving, or null if it is. */
   readonly notServing: () => string | null
   readonly clock: Clock
 }

@@ -123,9 +123,8 @@ export class SlowMembers {
     const peer = this.#known.get(member)
     if (peer === undefined) return
     peer.slowness = slowness
-    this.#noteUnwritable(member, (slowness & SENDER_IS_UNWRITABLE) !== 0)
-    if (slowness & SENDER_IS_CATCHING_UP) this.catchingUp.add(member)
-    else this.catchingUp.delete(member)
+    includeIf(this.unwritable, member, (slowness & SENDER_IS_UNWRITABLE) !== 0)
+    includeIf(this.catchingUp, member, (slowness & SENDER_IS_CATCHING_UP) !== 0)
   }
 
   saysItHasCallers(member: string): boolean {
@@ -137,18 +136,12 @@ export class SlowMembers {
     if (isUnwritable === this.#isSelfUnwritable && isCatchingUp === this.#wasSelfCatchingUp) return false
     this.#wasSelfCatchingUp = isCatchingUp
     this.#isSelfUnwritable = isUnwritable
-    this.#noteUnwritable(self, isUnwritable)
+    includeIf(this.unwritable, self, isUnwritable)
     return true
   }
 
-  #noteUnwritable(member: string, isUnwritable: boolean): void {
-    if (isUnwritable) this.unwritable.add(member)
-    else this.unwritable.delete(member)
-  }
-
   noteSilence(member: string, isSilent: boolean): void {
-    if (isSilent) this.silent.add(member)
-    else this.silent.delete(member)
+    includeIf(this.silent, member, isSilent)
     this.avoided = this.peers.union(this.silent)
   }
 
@@ -220,4 +213,9 @@ export class SlowMembers {
     const median = others.map(measure).sort((a, b) => a - b)[others.length >> 1] ?? 0
     return MARGIN * this.#heartbeatMs + FACTOR * Math.max(median, measure(this.#ownDelays))
   }
+}
+
+function includeIf(members: Set<string>, member: string, isIncluded: boolean): void {
+  if (isIncluded) members.add(member)
+  else members.delete(member)
 }

@@ -77,18 +77,8 @@ describe('a read', () => {
       counted: ['b', 'd'],
       primaries: 1,
       fallbackCount: 1,
-      replied: 3,
     })
     expect(readCounts(played('d> e> a+ b+ c+'), true).counted).toEqual(['a', 'b', 'c'])
-  })
-
-  test('reports the reason if all replicas refuse for the same one', () => {
-    expect(readVerdict(played('a. b. c. a! b! c!', STRICT), false)).toMatchObject({
-      state: 'failed',
-      reason: 'not-serving',
-    })
-    expect(readVerdict(played('a. b. c. a! b! c?', STRICT), false)).toMatchObject({ state: 'failed', reason: null })
-    expect(readVerdict(played('a/ b/ c/', STRICT), false)).toMatchObject({ state: 'failed', reason: null })
   })
 })
 

@@ -34,6 +34,7 @@ async function stage() {
     formats: VALUE_FORMATS,
     hedgeMs: 100,
     fanOuts: new SharedFanOuts(clock, 100),
+    reachGraceMs: 0,
     readAllRate: 0,
     readRepair: true,
     onReadRepair: () => {},

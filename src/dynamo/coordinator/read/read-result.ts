@@ -14,7 +14,7 @@ export interface PrimaryAnswer {
 }
 
 export interface ReadRoundResult {
-  readonly verdict: Exclude<ReadVerdict<RefusalReason>, { state: 'pending' }>
+  readonly verdict: Exclude<ReadVerdict, { state: 'pending' }>
   readonly keyState: KeyState
   /** The greatest eviction mark among the primaries that lack the key, or 0. */
   readonly evictedUpTo: HybridTime

@@ -290,7 +290,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     if (action === 'finish') this.#finish(verdict)
   }
 
-  #finish(verdict: ReadVerdict<RefusalReason>): void {
+  #finish(verdict: ReadVerdict): void {
     invariant(verdict.state !== 'pending', 'a read round ends only when it is decided')
     invariant(
       unlessOutdated(this.#keyState, this.#evictedUpTo) === this.#keyState,

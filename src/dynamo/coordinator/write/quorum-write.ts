@@ -17,7 +17,7 @@ import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from '../explanation.ts'
 import type { SharedFanOuts } from '../replicas/fan-out.ts'
 import type { RefusalReason } from '../../../support/protocol/messages.ts'
-import { hasClusterChanged, type KeyPlan, planAgain } from '../plan.ts'
+import { hasClusterChanged, type KeyPlan, planAgain, type StartDeps } from '../plan.ts'
 import { canWrite, linksToWrite, type ReachDeps } from '../replicas/quorum-reachability.ts'
 import type { OutgoingWrite } from '../replicas/replica-answers.ts'
 import { Acknowledgements } from './acknowledgements.ts'
@@ -42,10 +42,7 @@ export interface WriteAttempt {
   readonly inTurn?: DeliveryOrder | undefined
 }
 
-export interface WritingDeps extends RoundDeps, ReachDeps {
-  readonly clusterView: () => ClusterView | null
-  /** Returns the reason why this node is not serving, or null if it is. */
-  readonly notServing: () => string | null
+export interface WritingDeps extends RoundDeps, ReachDeps, StartDeps {
   readonly dotAllocator: DotAllocator
   readonly fanOuts: SharedFanOuts
   /**

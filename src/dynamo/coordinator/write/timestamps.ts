@@ -19,19 +19,15 @@ import { EMPTY_KEY_STATE, type KeyState, writeKeyState } from '../../../core/cau
 import { policyOf } from '../../../core/causality/merge-policy.ts'
 import { strictPrimariesNeeded } from '../../../core/quorum/guarantee.ts'
 import type { Written } from '../../replica/write-reply.ts'
-import type { Pauses } from './pauses.ts'
+import type { HeldUpDeps } from './paused-writes.ts'
 import type { KeyPlan } from '../plan.ts'
 import { readCurrent } from './put-base.ts'
 import type { Answered } from '../replicas/replica-answers.ts'
-import type { ReadingDeps } from '../read/quorum-read.ts'
 import { type KnownKeyState, knownTo, readEach } from '../read/read-primaries.ts'
 import { isNotApplied, type WriteRoundResult } from '../write-result.ts'
 import { write, type WritingDeps } from './quorum-write.ts'
 
-export interface TimestampDeps extends ReadingDeps, WritingDeps {
-  readonly clockBoundMs: number
-  readonly pauses: Pauses
-}
+export interface TimestampDeps extends HeldUpDeps, WritingDeps {}
 
 const NOTHING_KNOWN: KnownKeyState = { keyState: EMPTY_KEY_STATE, evictedUpTo: 0 }
 
