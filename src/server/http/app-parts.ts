@@ -64,6 +64,7 @@ export interface AppParts {
   readonly allow: AllowTable
   readonly decoder: Decoder
   readonly bodies: BodyBudget
+  /** The budget for the values in responses that are not sent yet. */
   readonly responses: BodyBudget
   readonly streams: EventStreams
   readonly scheduler: BatchScheduler
@@ -93,10 +94,7 @@ export function buildParts(options: HttpAppOptions): AppParts {
     traffic.redis,
     watch.intervals,
   )
-  const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
-  const decoder = new Decoder(limits.decodedBytesMax)
-  const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
   const responses = new BodyBudget(limits.responseBytesMax, limits.smallBodyBytesMax)
   const streams = new EventStreams(limits, responses)
   const countWatchResponse = metrics.watchers(() => ({
@@ -105,10 +103,8 @@ export function buildParts(options: HttpAppOptions): AppParts {
     streams: streams.open,
     dropped: streams.dropped,
   }))
-  const scheduler = new BatchScheduler(limits.valueBytesMax)
   const countOthers = (): number => admission.usualOperations
   node.followCallers(countOthers)
-  const lowPriority = new LowPriorityBatches(NODE_EVENT_LOOP, countOthers, () => node.hasPeerWithCallers)
   const origins = options.allowedOrigins?.length ? new AllowedOrigins(options.allowedOrigins) : null
   const guard = new BrowserGuard(options.allowedHosts ?? null, origins)
   return {
@@ -121,13 +117,13 @@ export function buildParts(options: HttpAppOptions): AppParts {
     service,
     watch,
     metrics,
-    allow,
-    decoder,
-    bodies,
+    allow: new AllowTable(),
+    decoder: new Decoder(limits.decodedBytesMax),
+    bodies: new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax),
     responses,
     streams,
-    scheduler,
-    lowPriority,
+    scheduler: new BatchScheduler(limits.valueBytesMax),
+    lowPriority: new LowPriorityBatches(NODE_EVENT_LOOP, countOthers, () => node.hasPeerWithCallers),
     origins,
     refusalOf: (request) => refusalOnArrival(request) ?? refusalOfHead(request) ?? guard.refusalOf(request),
     countWatchResponse,

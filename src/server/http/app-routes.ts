@@ -52,51 +52,44 @@ export async function registerRoutes(
   parts: AppParts,
   hooks: RouteHooks,
 ): Promise<void> {
-  const { node, service, limits, metrics, traffic, bodies, decoder, responses, streams, scheduler, lowPriority } = parts
+  const { node, service, limits, metrics, traffic, bodies, decoder, responses, streams } = parts
   const { document, problemOf, record, shed } = hooks
   // Each kind of body has its own budget, so that uploads and long polls cannot lock out administration.
   const takeJson = (scope: FastifyInstance, bytesMax: number): void =>
     takeJsonBody(scope, bytesMax, new BodyBudget(limits.jsonBytesMax, limits.smallBodyBytesMax), decoder)
 
   // Instrumentation names its spans after the plugins and hooks, so they are named functions.
-  await app.register(function keys(scope, _options, done) {
+  await app.register(async function keys(scope) {
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, hasOneRoute(request.method) ? KEY_ROUTE : (request.routeOptions.url ?? KEY_ROUTE), status)
     keyRoutes(scope, { node, service, bodies, responses, decoder, valueBytesMax: limits.valueBytesMax, onSent, shed })
-    done()
   })
-  await app.register(function batches(scope, _options, done) {
+  await app.register(async function batches(scope) {
     const countOperation = metrics.batchOperations(OPERATIONS.map(({ name }) => name))
     const onResult = (operation: string, status: number): void => {
       countOperation(operation, status)
       traffic.countBatchResult(status)
     }
-    const shared = { node, service, limits, bodies, decoder, responses, scheduler, lowPriority }
-    batchRoute(scope, { ...shared, problemOf, onResult, latency: metrics.batchLatency, onSent: record })
-    done()
+    batchRoute(scope, { ...parts, problemOf, onResult, latency: metrics.batchLatency, onSent: record })
   })
-  await app.register(function transactions(scope, _options, done) {
-    transactionRoute(scope, { node, service, limits, bodies, decoder, responses, onSent: record })
-    done()
+  await app.register(async function transactions(scope) {
+    transactionRoute(scope, { ...parts, onSent: record })
   })
-  await app.register(function watching(scope, _options, done) {
+  await app.register(async function watching(scope) {
     takeJson(scope, CHANGES_BODY_BYTES_MAX)
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, request.routeOptions.url ?? '', status)
     watchRoute(scope, { node, service, streams, onSent })
     changesRoutes(scope, { node, service, streams, onSent, problemOf })
-    done()
   })
-  await app.register(function snapshots(scope, _options, done) {
+  await app.register(async function snapshots(scope) {
     takeJson(scope, SNAPSHOT_BODY_BYTES_MAX)
     snapshotRoutes(scope, node, service)
-    done()
   })
-  await app.register(function general(scope, _options, done) {
+  await app.register(async function general(scope) {
     takeJson(scope, limits.valueBytesMax)
     generalRoutes(scope, options, parts, document)
     devRoutes(scope, options)
-    done()
   })
 }
 
@@ -106,13 +99,13 @@ function generalRoutes(
   parts: AppParts,
   document: RouteHooks['document'],
 ): void {
-  const { node, logger, service, limits, access, metrics, watch, responses, scheduler, lowPriority } = parts
+  const { node, logger, service, limits, access, metrics, watch } = parts
   if (access.isEnabled)
     scope.addHook('preHandler', function authorizeAgain(request, _reply, next) {
       next(refusalAfterBody(access, request) ?? undefined)
     })
   scope.addHook('onSend', holdingReports(new BodyBudget(limits.jsonBytesMax, 0)))
-  listingRoute(scope, { service, responses, scheduler, lowPriority })
+  listingRoute(scope, parts)
   const redisBuckets = new Set(options.redis?.databases.map(({ bucket }) => bucket))
   prefixDeletionRoute(scope, { service, node, redisBuckets, monotonic: () => performance.now() })
   bucketRoutes(scope, node, service, limits.valueBytesMax)

@@ -44,20 +44,14 @@ declare module 'fastify' {
   }
 }
 
-export interface HttpApp extends Pick<AppParts, 'bodies' | 'refusalOf'> {
-  readonly app: FastifyInstance
-  /** Ends all long polls and streams, and refuses new ones. */
-  readonly endWatchers: () => void
-}
-
 /** The application without the connection handling of `createHttpServer`, for fastify's `inject`. */
 export async function buildHttpApp(options: HttpAppOptions): Promise<FastifyInstance> {
   return (await assembleHttpApp(options)).app
 }
 
-export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp> {
+export async function assembleHttpApp(options: HttpAppOptions): Promise<{ app: FastifyInstance; parts: AppParts }> {
   const parts = buildParts(options)
-  const { node, service, origins, bodies, refusalOf } = parts
+  const { node, service, origins, watch } = parts
   const errors = errorResponders(parts)
   const app = createFastify(parts, errors)
   configureServer(app, parts)
@@ -70,14 +64,15 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const document = openApiDocument(app, node.version, NAMED_SCHEMAS)
   const record = measureResponses(app, parts)
   app.setNotFoundHandler(errors.answerUnmatched)
-  addCloseHooks(app, parts)
+  app.addHook('onClose', async () => watch.stop())
+  app.addHook('preClose', async () => service.watchers.drain())
   const shed = loadShedder(parts, errors, record)
   await origins?.register(app)
   admitRequests(app, parts, errors, shed)
 
   await registerRoutes(app, options, parts, { document, problemOf: errors.problemOf, record, shed })
   await app.ready()
-  return { app, bodies, refusalOf, endWatchers: () => service.watchers.drain() }
+  return { app, parts }
 }
 
 interface ErrorResponders {
@@ -219,17 +214,6 @@ function measureResponses(app: FastifyInstance, parts: AppParts): RouteHooks['re
     done()
   })
   return record
-}
-
-function addCloseHooks(app: FastifyInstance, { watch, service }: AppParts): void {
-  app.addHook('onClose', (_app, done) => {
-    watch.stop()
-    done()
-  })
-  app.addHook('preClose', (done) => {
-    service.watchers.drain()
-    done()
-  })
 }
 
 function loadShedder(

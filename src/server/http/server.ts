@@ -6,7 +6,6 @@ import { TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
 import { formatAddress } from '../../support/config/address.ts'
 import { invariant } from '../../errors.ts'
-import { Admission } from '../service/admission.ts'
 import { assembleHttpApp } from './app.ts'
 import type { HttpAppOptions } from './app-parts.ts'
 import { BATCH_BYTES_MAX, transactionBytesMax } from './batch/limits.ts'
@@ -16,9 +15,8 @@ import { closeAfter, Connections } from './connections/connections.ts'
 import { tlsRequired, tooManyConnections } from './errors/failures.ts'
 import { IncomingRequest } from './connections/incoming-request.ts'
 import { isKeyTarget, normalTarget } from './requests/key-target.ts'
-import { CHANGES_BODY_BYTES_MAX, SNAPSHOT_BODY_BYTES_MAX, HTTP_LIMITS, type HttpLimits } from './limits.ts'
+import { CHANGES_BODY_BYTES_MAX, SNAPSHOT_BODY_BYTES_MAX } from './limits.ts'
 import { listen, listenShared, resolveListenAddresses } from './connections/listeners.ts'
-import { NODE_EVENT_LOOP } from './guards/overload.ts'
 import { Refusal } from './errors/problems.ts'
 import { BATCH_ROUTE } from './routes/batch.ts'
 import { CHANGES_PATH } from './routes/changes.ts'
@@ -27,10 +25,7 @@ import { TRANSACTIONS_PATH } from './routes/transactions.ts'
 import { terminateTls, type TlsOptions } from './connections/tls-termination.ts'
 import { quoted } from './errors/wording.ts'
 
-export interface HttpServerOptions extends Pick<
-  HttpAppOptions,
-  'node' | 'logger' | 'limits' | 'access' | 'admission' | 'traffic' | 'redis' | 'newBuckets' | 'allowedOrigins'
-> {
+export interface HttpServerOptions extends Omit<HttpAppOptions, 'allowedHosts' | 'ownCertificate' | 'pages'> {
   readonly host: string
   /** 0 picks a free port. */
   readonly port: number
@@ -61,15 +56,14 @@ export interface HttpServer {
 }
 
 export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const { host, port, logger, allowedHosts = [], tls = null, admission = new Admission(NODE_EVENT_LOOP) } = options
-  const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
+  const { host, port, logger, allowedHosts = [], tls = null } = options
   const addresses = await resolveListenAddresses(host)
-  const { app, bodies, refusalOf, endWatchers } = await assembleHttpApp({
+  const { app, parts } = await assembleHttpApp({
     ...options,
-    admission,
     ownCertificate: () => tls?.certificate() ?? null,
     allowedHosts: [host, ...allowedHosts],
   })
+  const { limits, admission, service, bodies, refusalOf } = parts
   const connections = new Connections(app.server)
   // TLS is attached after `connections`, which needs decrypted sockets, and before the limit, which counts handshakes.
   const cutTls = tls === null ? null : terminateTls(app.server, tls, limits.headersTimeoutMs)
@@ -128,7 +122,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     isDraining = true
     const ended = connections.end(withinMs)
     // End watchers after `connections.end`, so that their responses already carry `Connection: close`.
-    endWatchers()
+    service.watchers.drain()
     return ended
   }
   const warnOfListener = rateLimitedWarning(logger, 'the client port could not accept connections')

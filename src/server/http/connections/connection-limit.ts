@@ -7,15 +7,13 @@ import type { Server, Socket } from 'node:net'
 import { SURPLUS_CONNECTION_MS, SURPLUS_CONNECTIONS_MAX } from '../limits.ts'
 
 export class ConnectionLimit {
-  readonly #max: number
   #admitted = 0
   /** Oldest first. */
   readonly #surplus = new Set<Socket>()
 
   constructor(server: Server, max: number, onSurplus: () => void) {
-    this.#max = max
     server.on('connection', (socket: Socket) => {
-      if (this.#admitted < this.#max) {
+      if (this.#admitted < max) {
         this.#admitted++
         socket.once('close', () => this.#admitted--)
       } else {

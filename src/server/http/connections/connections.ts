@@ -29,16 +29,11 @@ export class Connections {
   async end(withinMs: number): Promise<boolean> {
     const ending = new Set(this.#open)
     for (const socket of ending) announceEnd(socket)
+    const stillOpen = [...ending].filter((socket) => !socket.closed)
+    if (stillOpen.length === 0) return true
     const { promise, resolve } = Promise.withResolvers<boolean>()
-    const ended = (socket: Socket): void => {
-      ending.delete(socket)
-      if (ending.size === 0) resolve(true)
-    }
-    for (const socket of ending) {
-      if (socket.closed) ending.delete(socket)
-      else socket.once('close', () => ended(socket))
-    }
-    if (ending.size === 0) return true
+    const closes = stillOpen.map((socket) => new Promise((onClose) => socket.once('close', onClose)))
+    void Promise.all(closes).then(() => resolve(true))
     const sweep = setInterval(() => this.#closeIdle(ending), SWEEP_INTERVAL_MS)
     const deadline = setTimeout(() => resolve(false), withinMs)
     const haveEnded = await promise

@@ -1,6 +1,8 @@
 // An example for each JSON request body in the OpenAPI document. Without one, "Try it out" in /docs fills in every
 // property: most such bodies are refused, and a removal would be forced.
 
+import type { Operation } from './docs.ts'
+
 const EXAMPLES: Readonly<Record<string, object>> = {
   incrementKey: { by: 1 },
   updateKey: { add: ['red'], remove: ['blue'] },
@@ -31,15 +33,9 @@ const EXAMPLES: Readonly<Record<string, object>> = {
   relay: { method: 'GET', bucket: 'greetings', key: 'hello' },
 }
 
-interface Operation {
-  readonly operationId?: string
-  readonly requestBody?: { readonly content?: Readonly<Record<string, { example?: object }>> }
-}
-
-/** Adds the examples to the document's `paths`, in place. */
-export function addBodyExamples(paths: object): void {
-  const items = Object.values(paths) as readonly Readonly<Record<string, Operation>>[]
-  for (const { operationId = '', requestBody } of items.flatMap((item) => Object.values(item))) {
+/** Adds the examples in place. */
+export function addBodyExamples(operations: readonly Operation[]): void {
+  for (const { operationId = '', requestBody } of operations) {
     const json = requestBody?.content?.['application/json']
     const example = EXAMPLES[operationId]
     if (json && example) json.example = example

@@ -5,6 +5,14 @@ import type { TSchema } from 'typebox'
 import { PROBLEM_TYPE, PROBLEMS, type ProblemCode } from '../errors/problems.ts'
 import { ProblemJson } from './schemas.ts'
 
+/** An operation of the generated document. */
+export interface Operation {
+  readonly operationId?: string
+  description?: string
+  readonly parameters?: { readonly in: string }[]
+  readonly requestBody?: { readonly content?: Readonly<Record<string, { example?: object }>> }
+}
+
 export interface ResponseDoc {
   readonly description: string
   readonly headers?: Readonly<Record<string, HeaderDoc>>
@@ -78,7 +86,7 @@ export function jsonDoc(description: string, schema: TSchema, headers?: Response
 const text = (description: string): HeaderDoc => ({ type: 'string', description })
 const word = (words: readonly string[], description: string): HeaderDoc => ({ ...text(description), enum: words })
 /** A response spells true as RFC 9651 does, which a generated client could not read as a boolean. */
-const TRUE = ['?1']
+const flag = (description: string): HeaderDoc => word(['?1'], description)
 const count = (description: string): HeaderDoc => ({ type: 'integer', description })
 
 const ALL = {
@@ -100,12 +108,9 @@ const ALL = {
   'Quorate-Generation': count(
     '0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent.',
   ),
-  'Quorate-Narrows': word(
-    ['?1'],
-    'Present if all members accept the contexts that the Node client gives to combined calls.',
-  ),
+  'Quorate-Narrows': flag('Present if all members accept the contexts that the Node client gives to combined calls.'),
   'Quorate-Fences': count('Present if all members take Quorate-Fence: the node’s time, in milliseconds since 1970.'),
-  'Quorate-Hedges': word(['?1'], 'Present if all members take Quorate-Hedge-Generation.'),
+  'Quorate-Hedges': flag('Present if all members take Quorate-Hedge-Generation.'),
   'Quorate-Combines': count('Present if all members take the batch field `combines`: the most bytes in a value.'),
   'Quorate-New-Buckets': word(
     ['lww', 'atomic', 'refuse'],
@@ -114,11 +119,8 @@ const ALL = {
   'Quorate-Lease-Token': text(
     'On a lease read: the caller holds the lease, and should compute the value and PUT it with this token.',
   ),
-  'Quorate-Stale': word(
-    TRUE,
-    '`?1` on a lease read: the value has expired, and is within the stale window of its bucket.',
-  ),
-  'Quorate-Negative': word(TRUE, '`?1` on a lease read: a lease holder has reported that the value does not exist.'),
+  'Quorate-Stale': flag('`?1` on a lease read: the value has expired, and is within the stale window of its bucket.'),
+  'Quorate-Negative': flag('`?1` on a lease read: a lease holder has reported that the value does not exist.'),
   'Quorate-Expires': text('When the version expires, in RFC 3339 format. Send it with a write to keep that expiry.'),
   'Quorate-Explain': text(
     'With ?explain=1: each replica’s response, as an RFC 9651 list of at most 4 KiB. A 503 `quorum-not-met` gives the same states. ' +

@@ -5,6 +5,7 @@
 import type { FastifyInstance, RouteOptions } from 'fastify'
 import type { TSchema } from 'typebox'
 import { addBodyExamples } from './body-examples.ts'
+import type { Operation } from './docs.ts'
 import { introduction } from './introduction.ts'
 import { addRareCases } from './rare-cases.ts'
 import { withParameterTypes } from '../parameters.ts'
@@ -49,9 +50,11 @@ async function describe(routes: readonly RouteOptions[], version: string, named:
     },
     transformObject: (document) => {
       if ('swaggerObject' in document) return document.swaggerObject
-      addBodyExamples(document.openapiObject.paths ?? {})
-      addRareCases(document.openapiObject.paths ?? {})
-      putPathParametersFirst(document.openapiObject.paths ?? {})
+      const items = Object.values(document.openapiObject.paths ?? {}) as readonly Record<string, Operation>[]
+      const operations = items.flatMap((item) => Object.values(item))
+      addBodyExamples(operations)
+      addRareCases(operations)
+      putPathParametersFirst(operations)
       return document.openapiObject
     },
     refResolver: { buildLocalReference: ({ $id }) => $id as string },
@@ -79,8 +82,6 @@ function referencing(named: SchemasByName): <Schema extends object>(schema: Sche
 }
 
 /** The other parameters keep their order, because some generated clients take their arguments in that order. */
-function putPathParametersFirst(paths: object): void {
-  const items = Object.values(paths) as readonly Record<string, { readonly parameters?: { readonly in: string }[] }>[]
-  for (const { parameters } of items.flatMap((item) => Object.values(item)))
-    parameters?.sort((a, b) => Number(b.in === 'path') - Number(a.in === 'path'))
+function putPathParametersFirst(operations: readonly Operation[]): void {
+  for (const { parameters } of operations) parameters?.sort((a, b) => Number(b.in === 'path') - Number(a.in === 'path'))
 }

@@ -2,6 +2,7 @@
 // operation's description. They are kept apart from the routes because several operations share some of them.
 
 import assert from 'node:assert'
+import type { Operation } from './docs.ts'
 import { bulleted, folded } from './markdown.ts'
 
 /** Lists of Markdown paragraphs, by their title. */
@@ -253,14 +254,7 @@ const BY_OPERATION: Readonly<Record<string, Sections>> = {
   clearBucket: DROPPING,
 }
 
-interface Operation {
-  readonly operationId?: string
-  description?: string
-}
-
-export function addRareCases(paths: object): void {
-  const items = Object.values(paths) as readonly Record<string, Operation>[]
-  const operations = items.flatMap((item) => Object.values(item))
+export function addRareCases(operations: readonly Operation[]): void {
   for (const [id, sections] of Object.entries(BY_OPERATION)) {
     const operation = operations.find(({ operationId }) => operationId === id)
     assert(operation, `no route has the operationId ${id}`)

@@ -121,6 +121,15 @@ export const CollectionJson = Type.Union([texts(), Type.Record(text(), Type.Unkn
   description: 'A set as a sorted array, or a map as an object.',
 })
 
+export function countUpTo(maximum: number, description: string, byDefault?: number): Type.TOptional<Type.TInteger> {
+  return optional(Type.Integer({ minimum: 1, maximum, ...(byDefault && { default: byDefault }), description }))
+}
+
+export function pageCursor(rule: string): Type.TOptional<Type.TString> {
+  const description = `The cursor from the previous page. ${rule}`
+  return optional(Type.String({ maxLength: CURSOR_CHARS_MAX, description }))
+}
+
 const numberOrText = (description: string): TSchema => optional(Type.Union([number(), text()], { description }))
 
 /**
@@ -137,13 +146,9 @@ export const OPERATION_FIELDS = {
   contentType: optional(text('Default: `application/json` with `json`, and otherwise `application/octet-stream`.')),
   expiresAt: numberOrText('Instead of `ttl`: a future time, in RFC 3339 format or in milliseconds since 1970.'),
   by: numberOrText('Of an increment: a signed 64-bit integer, as a string beyond 2^53. Default: 1.'),
-  combines: optional(
-    Type.Integer({
-      minimum: 1,
-      maximum: COMBINED_WRITES_MAX,
-      description:
-        'How many of a client’s writes this put, increment or update stands for. In an atomic bucket, each takes a revision.',
-    }),
+  combines: countUpTo(
+    COMBINED_WRITES_MAX,
+    'How many of a client’s writes this put, increment or update stands for. In an atomic bucket, each takes a revision.',
   ),
   ...UPDATE_FIELDS,
 }
@@ -162,13 +167,7 @@ const FEED_CURSOR = 'The cursor of the last page. Without one the feed starts wi
 const feedOptions = {
   prefix,
   shard: optional(text(`One of at most ${SHARDS_MAX} disjoint parts of the bucket, counted from 0, as in \`3/16\`.`)),
-  limit: optional(
-    Type.Integer({
-      minimum: 1,
-      maximum: CHANGES_LIMIT_MAX,
-      description: `The maximum number of changes in a page. Default: ${CHANGES_LIMIT_MAX}.`,
-    }),
-  ),
+  limit: countUpTo(CHANGES_LIMIT_MAX, `The maximum number of changes in a page. Default: ${CHANGES_LIMIT_MAX}.`),
 }
 
 export const ChangesQuery = Type.Object({
@@ -195,20 +194,12 @@ export const ListQuery = Type.Object({
   ),
   start: optional(text('Only this key and greater ones, whatever the order.')),
   end: optional(text('Only keys that are less than this one, whatever the order. Empty means no bound.')),
-  limit: optional(
-    Type.Integer({
-      minimum: 1,
-      maximum: LIST_LIMIT_MAX,
-      default: LIST_LIMIT_DEFAULT,
-      description: 'The maximum number of keys in a page. With `lines`, the default is as many as a page can hold.',
-    }),
+  limit: countUpTo(
+    LIST_LIMIT_MAX,
+    'The maximum number of keys in a page. With `lines`, the default is as many as a page can hold.',
+    LIST_LIMIT_DEFAULT,
   ),
-  cursor: optional(
-    Type.String({
-      maxLength: CURSOR_CHARS_MAX,
-      description: 'The cursor from the previous page. The bucket, prefix and order must be the same.',
-    }),
-  ),
+  cursor: pageCursor('The bucket, prefix and order must be the same.'),
   ...schemasOf('list', 'parameter'),
   values: flagParameter('`true` adds `items`, the keys with their values. With `snapshot`, that is the default.'),
   snapshot: optional(text('The id of a snapshot. The page then has the keys and values as of that snapshot.')),

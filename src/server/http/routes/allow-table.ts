@@ -2,21 +2,11 @@
 
 import { decodePart } from '../requests/key-target.ts'
 
-interface Pattern {
-  readonly segments: readonly string[]
-  readonly methods: Set<string>
-}
-
 export class AllowTable {
-  readonly #patterns = new Map<string, Pattern>()
+  readonly #routes: { readonly pattern: readonly string[]; readonly methods: readonly string[] }[] = []
 
   add(url: string, methods: string | readonly string[]): void {
-    let pattern = this.#patterns.get(url)
-    if (pattern === undefined) {
-      pattern = { segments: url.split('/'), methods: new Set() }
-      this.#patterns.set(url, pattern)
-    }
-    for (const method of [methods].flat()) pattern.methods.add(method)
+    this.#routes.push({ pattern: url.split('/'), methods: [methods].flat() })
   }
 
   /**
@@ -25,11 +15,8 @@ export class AllowTable {
    */
   methodsOf(path: string): readonly string[] {
     const segments = path.split('/').map(decodePart)
-    const methods = new Set<string>()
-    for (const pattern of this.#patterns.values()) {
-      if (covers(pattern.segments, segments)) for (const method of pattern.methods) methods.add(method)
-    }
-    return [...methods].sort()
+    const matching = this.#routes.filter(({ pattern }) => covers(pattern, segments))
+    return [...new Set(matching.flatMap(({ methods }) => methods))].sort()
   }
 }
 

@@ -14,7 +14,7 @@ import { throwIfRejected, unknownMember } from '../errors/failures.ts'
 import { jsonRoutes } from './json-routes.ts'
 import { keyPath } from '../requests/key-target.ts'
 import { ANSWER_BYTES_MAX, type MemberPorts } from './member-ports.ts'
-import { Refusal } from '../errors/problems.ts'
+import { Refusal, RETRY } from '../errors/problems.ts'
 import { replicaPath } from './dev-replica.ts'
 
 const TEXT_CHARS_MAX = 65_536
@@ -72,7 +72,7 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
       if (!member) throw unknownMember(params.member)
       if (running >= RELAYS_MAX)
         throw new Refusal('overloaded', `this node is already relaying ${RELAYS_MAX} requests; retry later`, {
-          headers: { 'retry-after': '1' },
+          headers: RETRY,
         })
       running++
       const answer = await ports

@@ -5,11 +5,8 @@ import { Type } from 'typebox'
 import type { Shape } from '../../../support/schemas/parts.ts'
 import { PAGE_OF_LINES_KEYS_MAX, PAGE_OF_LINES_TYPE } from '../../../support/export-record.ts'
 import { KEY_BYTES_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
-import type { KvService } from '../../service/kv-service.ts'
 import type { ListRequest } from '../../service/requests.ts'
-import type { BatchScheduler } from '../batch/scheduler.ts'
-import type { LowPriorityBatches } from '../batch/low-priority.ts'
-import type { BodyBudget } from '../requests/body-budget.ts'
+import type { AppParts } from '../app-parts.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { NO_ROOM, problemOfListing, refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
 import type { Sent } from '../errors/missed-quorums.ts'
@@ -24,13 +21,7 @@ import { type Problem, refusalOf, sendProblem } from '../errors/problems.ts'
 import { readFlag, readLevel, readOption, readTrace } from '../requests/request-headers.ts'
 import { BucketPath, ListQuery, PageJson } from '../openapi/schemas.ts'
 
-export interface ListingRouteDeps {
-  readonly service: KvService
-  /** The budget for the values in responses that are not sent yet. */
-  readonly responses: BodyBudget
-  readonly scheduler: BatchScheduler
-  readonly lowPriority: LowPriorityBatches
-}
+type ListingRouteDeps = Pick<AppParts, 'service' | 'responses' | 'scheduler' | 'lowPriority'>
 
 const PAGE_DOC = jsonDoc('One page of keys.', PageJson)
 
@@ -123,15 +114,15 @@ async function buildPage(
   { service, responses, scheduler }: ListingRouteDeps,
   listing: ListRequest,
   room: PageRoom,
-  reply: FastifyReply,
+  { request, raw }: FastifyReply,
 ): Promise<Page> {
   const outcome = await service.call('list', { ...listing, resizeRoom: (bytes) => room.resize(bytes) })
   if (room.isRefused) throw NO_ROOM
   if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
-  const sent = reply.request as Sent
+  const sent = request as Sent
   if (outcome.type !== 'page')
     return problemOfListing(outcome, listing.bucket, sent, !listing.lines && !listing.salvage)
-  const reserve = responses.openFor(reply.raw)
+  const reserve = responses.openFor(raw)
   if (outcome.exported !== undefined) {
     const body = pageOfLines(outcome, outcome.exported)
     if (!reserve(body.length)) throw NO_ROOM
@@ -144,12 +135,7 @@ async function buildPage(
   }
   const keysBytes = room.bytes
   const expect = (bytes: number): boolean => room.resize(keysBytes + bytes)
-  const page = await pageWithValues(
-    { service, scheduler, reserve, expect, sent },
-    listing,
-    outcome,
-    reply.request.routedAtMs,
-  )
+  const page = await pageWithValues({ service, scheduler, reserve, expect, sent }, listing, outcome, request.routedAtMs)
   if (!Buffer.isBuffer(page)) throw refusalOf(page)
   return page
 }

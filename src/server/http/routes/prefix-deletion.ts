@@ -3,7 +3,7 @@
 import type { FastifyInstance, preValidationHookHandler } from 'fastify'
 import { Type } from 'typebox'
 import { count, flag, optional, orNull, type Shape, text } from '../../../support/schemas/parts.ts'
-import { CURSOR_CHARS_MAX, LIST_LIMIT_MAX } from '../../service/limits.ts'
+import { LIST_LIMIT_MAX } from '../../service/limits.ts'
 import { deletePrefixPage, type PrefixDeletionDeps, type PrefixFailure } from '../../service/prefix-deletion.ts'
 import { noteForAudit } from '../audit.ts'
 import { jsonDoc } from '../openapi/docs.ts'
@@ -15,25 +15,13 @@ import { OPTIONS, schemasOf } from '../options.ts'
 import { flagParameter } from '../parameters.ts'
 import { type Problem, Refusal } from '../errors/problems.ts'
 import { readFlag, readLevel, readOption, readTrace } from '../requests/request-headers.ts'
-import { BucketPath } from '../openapi/schemas.ts'
+import { BucketPath, countUpTo, pageCursor } from '../openapi/schemas.ts'
 
 const PrefixQuery = Type.Object({
   prefix: Type.String({ minLength: 1, description: 'The keys that begin with this text. It has no wildcards.' }),
   dryRun: flagParameter('`true` only counts the keys.'),
-  cursor: optional(
-    Type.String({
-      maxLength: CURSOR_CHARS_MAX,
-      description: 'The cursor from the previous page. The bucket, `prefix` and `dryRun` must be the same.',
-    }),
-  ),
-  limit: optional(
-    Type.Integer({
-      minimum: 1,
-      maximum: LIST_LIMIT_MAX,
-      default: LIST_LIMIT_MAX,
-      description: 'The maximum number of keys in a page.',
-    }),
-  ),
+  cursor: pageCursor('The bucket, `prefix` and `dryRun` must be the same.'),
+  limit: countUpTo(LIST_LIMIT_MAX, 'The maximum number of keys in a page.', LIST_LIMIT_MAX),
   ...schemasOf('delete-prefix', 'parameter'),
 })
 

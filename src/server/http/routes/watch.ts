@@ -1,10 +1,9 @@
 // GET /v1/kv/{bucket}/{key}/watch: waits until a key differs from what the client has, or streams its states.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { NodeApi } from '../../node/api.ts'
-import type { KvService } from '../../service/kv-service.ts'
 import type { WatchedState, Rejected, WatchResult } from '../../service/requests.ts'
-import { EventStream, type EventStreams, eventText, wantsEvents } from '../responses/event-stream.ts'
+import type { AppParts } from '../app-parts.ts'
+import { EventStream, eventText, wantsEvents } from '../responses/event-stream.ts'
 import { withFixedQuorum } from '../errors/missed-quorums.ts'
 import { problemOfFailure, refusalOfRejected, refusalOfWatcher, throwIfRejected } from '../errors/failures.ts'
 import { exemptFromPacing, whenGone } from '../connections/incoming-request.ts'
@@ -24,10 +23,7 @@ import { bucketInPath, refuseOtherN } from '../guards/replication-factor.ts'
 import { NO_VALUE, readAfter, readOption, readWaitMs } from '../requests/request-headers.ts'
 import { WATCH_SCHEMA } from './key-docs.ts'
 
-export interface WatchRouteDeps {
-  readonly node: NodeApi
-  readonly service: KvService
-  readonly streams: EventStreams
+export interface WatchRouteDeps extends Pick<AppParts, 'node' | 'service' | 'streams'> {
   /** Called in place of the `onSend` hooks, for a response that does not pass through them. */
   readonly onSent: (request: FastifyRequest, status: number) => void
 }
