@@ -13,7 +13,7 @@ export interface Address {
 
 const SCHEMES = ['http', 'https', 'tcp'] as const
 const HOST_NAME = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,253}$/
-const PORT_MAX = 65_535
+export const PORT_MAX = 65_535
 
 /**
  * Accepts `host`, `host:port`, `::1`, `[::1]` and `[::1]:port`, optionally quoted, after `http://`, `https://` or

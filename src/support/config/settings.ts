@@ -38,6 +38,11 @@ function optionalPort(description: string): Type.TUnion<[Type.TInteger, Type.TNu
   return Type.Union([Type.Integer(PORTS), Type.Null()], options)
 }
 
+function optionalCount(description: string, things: string): Type.TUnion<[Type.TInteger, Type.TNull]> {
+  const options = { kind: 'integer', default: null, description, expected: `a number of ${things}, 1 to 1000` }
+  return Type.Union([Type.Integer({ minimum: 1, maximum: 1000 }), Type.Null()], options)
+}
+
 function bytes(description: string, value: number, minimum: number, maximum: number): Type.TInteger {
   const expected = `a size from ${formatBytes(minimum)} to ${formatBytes(maximum)}, in bytes or with a unit such as MB, MiB or G`
   return Type.Integer({ kind: 'bytes', minimum, maximum, default: value, description, expected })
@@ -69,6 +74,14 @@ function listenAddress(description: string): Type.TString {
   return Type.String({ kind: 'text', address: 'listen', default: '127.0.0.1', description, expected: ADDRESS_RULE })
 }
 
+function list(item: Type.TString, options: Type.TArrayOptions): Type.TArray<Type.TString> {
+  return Type.Array(item, { kind: 'list', default: [], ...options })
+}
+
+function ids(description: string): Type.TArray<Type.TString> {
+  return list(Type.String(), { maxItems: 1000, description, expected: 'a list of at most 1000 ids' })
+}
+
 function switched(description: string): Type.TBoolean {
   return Type.Boolean({ kind: 'boolean', default: false, description, expected: 'true or false' })
 }
@@ -97,18 +110,14 @@ export const SettingsSchema = Type.Object({
   }),
   host: listenAddress('address to listen on for clients'),
   port: port('port to listen on for clients', 7480),
-  allowedHosts: Type.Array(Type.String(), {
-    kind: 'list',
+  allowedHosts: list(Type.String(), {
     address: 'name',
-    default: [],
     maxItems: 100,
     description: 'further host names that browsers may use for this node; *.example.com covers subdomains',
     expected: 'a list of at most 100 host names, such as db.example.com, *.example.com or *',
   }),
-  allowedOrigins: Type.Array(Type.String({ maxLength: 300 }), {
-    kind: 'list',
+  allowedOrigins: list(Type.String({ maxLength: 300 }), {
     address: 'origin',
-    default: [],
     maxItems: 100,
     description: 'origins of web pages that may call this node (CORS), such as https://app.example.com',
     expected:
@@ -116,9 +125,7 @@ export const SettingsSchema = Type.Object({
   }),
   respPort: optionalPort('port to listen on for Redis clients (default: off)'),
   sentinelPort: optionalPort('port to answer on as a Redis Sentinel, so that Redis clients fail over (default: off)'),
-  respDatabases: Type.Array(Type.String({ pattern: '^(0|[1-9][0-9]{0,3})=.+$' }), {
-    kind: 'list',
-    default: [],
+  respDatabases: list(Type.String({ pattern: '^(0|[1-9][0-9]{0,3})=.+$' }), {
     maxItems: 1000,
     description: 'buckets of Redis databases, such as 0=cache,1=locks; any other database n is the bucket redis-n',
     expected: 'a list of at most 1000 entries such as 0=cache,1=locks, with database numbers up to 9999',
@@ -143,20 +150,13 @@ export const SettingsSchema = Type.Object({
     description: 'processes to run, each a member with its share of the budgets and the weight; auto is one per core',
     expected: `a number from 1 to ${PROCESSES_MAX}, or auto`,
   }),
-  join: Type.Array(Type.String(), {
-    kind: 'list',
+  join: list(Type.String(), {
     address: 'peer',
-    default: [],
     maxItems: 1000,
     description: 'peer addresses of cluster members (port 7481 if left out); a DNS name stands for all its addresses',
     expected: 'a list of at most 1000 addresses such as host, host:port, ::1 or [::1]:port',
   }),
-  expect: Type.Union([Type.Integer({ minimum: 1, maximum: 1000 }), Type.Null()], {
-    kind: 'integer',
-    default: null,
-    description: 'on the first start, form the cluster once this many nodes know each other',
-    expected: 'a number of members, 1 to 1000',
-  }),
+  expect: optionalCount('on the first start, form the cluster once this many nodes know each other', 'members'),
   zone: nullableText(
     'failure domain of this node (rack, data center, region); replicas are spread across zones',
     `a zone: ${NAME_RULE}`,
@@ -177,11 +177,9 @@ export const SettingsSchema = Type.Object({
     description: 'name of the cluster; nodes with another cluster name are refused',
     expected: `a name: ${NAME_RULE}`,
   }),
-  secret: Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), {
-    kind: 'list',
+  secret: list(Type.String({ minLength: 1, maxLength: 1024 }), {
     secret: true,
     verbatim: true,
-    default: [],
     maxItems: 16,
     description:
       'secrets shared by the cluster, which also encrypt peer links: the first one signs, all of them verify',
@@ -265,13 +263,7 @@ export const SettingsSchema = Type.Object({
   failureTimeoutMs: duration('silence after which a peer counts as unreachable', 2000, 50, 600_000),
   clockBoundMs: duration('largest difference between clocks that is tolerated', 500, 1, 600_000),
   antiEntropyIntervalMs: duration('interval of anti-entropy syncs with other replicas', 10_000, 50, 86_400_000),
-  acceptLoss: Type.Array(Type.String(), {
-    kind: 'list',
-    default: [],
-    maxItems: 1000,
-    description: 'start in spite of the damage with this id, which its refusal names; other ids are ignored',
-    expected: 'a list of at most 1000 ids',
-  }),
+  acceptLoss: ids('start in spite of the damage with this id, which its refusal names; other ids are ignored'),
   feedEpoch: Type.Integer({
     kind: 'integer',
     minimum: 0,
@@ -280,13 +272,7 @@ export const SettingsSchema = Type.Object({
     description: 'a new number expires all cursors of change feeds; the same on all nodes',
     expected: 'a whole number from 0',
   }),
-  pardon: Type.Array(Type.String(), {
-    kind: 'list',
-    default: [],
-    maxItems: 1000,
-    description: 'start on directories that were refused as old copies, with an id that a refusal names',
-    expected: 'a list of at most 1000 ids',
-  }),
+  pardon: ids('start on directories that were refused as old copies, with an id that a refusal names'),
   removeAfter: Type.Union([Type.Integer({ minimum: 1000, maximum: 30 * 86_400_000 }), Type.Null()], {
     kind: 'duration',
     default: null,
@@ -294,12 +280,7 @@ export const SettingsSchema = Type.Object({
       'remove a host that no member has reached for this long, such as 30m; needs --hosts-min (default: off)',
     expected: 'a duration from 1s to 30d, such as 30m; a number without a unit is in milliseconds',
   }),
-  hostsMin: Type.Union([Type.Integer({ minimum: 1, maximum: 1000 }), Type.Null()], {
-    kind: 'integer',
-    default: null,
-    description: 'fewest hosts that --remove-after may leave, joining ones included',
-    expected: 'a number of hosts, 1 to 1000',
-  }),
+  hostsMin: optionalCount('fewest hosts that --remove-after may leave, joining ones included', 'hosts'),
   drainMs: duration('time for finishing requests at shutdown', 10_000, 0, 600_000),
   slowMs: duration('a request that takes this long is logged; 0 turns that off', 500, 0, 600_000),
   logLevel: choice(`lowest level that is logged: ${LOG_LEVELS.join(', ')}`, LOG_LEVELS, 'info'),

@@ -75,21 +75,26 @@ const OTHER_ENV = [
 ]
 const OTHER_ENV_PREFIX = 'QUORATE_TEST_'
 
-const NOTHING: Collected = { candidates: [], violations: [] }
+/** What one flag, variable or field of the config file says. Null if it says nothing about a setting. */
+type Entry = Candidate | Violation | null
 
 export function collect(input: ConfigInput): Collected {
   const env = ownVariables(input.env)
-  return merge([
-    ...SETTINGS.map((setting) => fromFlag(setting, input)),
-    ...SETTINGS.map((setting) => fromEnvironment(setting, env, input)),
-    ...[...env.keys()].toSorted().map(checkVariableName),
+  const entries = [
+    SETTINGS.map((setting) => fromFlag(setting, input)),
+    SETTINGS.map((setting) => fromEnvironment(setting, env, input)),
+    [...env.keys()].toSorted().map(checkVariableName),
     fromConfigFile(input),
-  ])
+  ].flat()
+  return {
+    candidates: entries.filter((entry) => entry !== null && 'given' in entry),
+    violations: entries.filter((entry) => entry !== null && 'message' in entry),
+  }
 }
 
-function fromFlag(setting: Setting, input: ConfigInput): Collected {
+function fromFlag(setting: Setting, input: ConfigInput): Entry {
   const given = input.flags[setting.name]
-  if (given === undefined) return NOTHING
+  if (given === undefined) return null
   return found(setting, { source: 'flag', from: setting.flag }, typeof given === 'string' ? given.trim() : given)
 }
 
@@ -114,14 +119,14 @@ function isServiceLink(name: string, value: string): boolean {
   return LINK_NAME.test(name) || (name.endsWith('_PORT') && LINK_URL.test(value))
 }
 
-function fromEnvironment(setting: Setting, env: ReadonlyMap<string, string>, input: ConfigInput): Collected {
+function fromEnvironment(setting: Setting, env: ReadonlyMap<string, string>, input: ConfigInput): Entry {
   const fileVariable = setting.env + FILE_SUFFIX
   const text = env.get(setting.env) ?? ''
   const path = env.get(fileVariable) ?? ''
   // An empty variable counts as unset, because a Compose file cannot leave one out.
   const hasText = text !== '' && (setting.verbatim || !isEmptyQuotes(text))
   if (path === '' || isEmptyQuotes(path))
-    return hasText ? found(setting, { source: 'env', from: setting.env }, text.trim()) : NOTHING
+    return hasText ? found(setting, { source: 'env', from: setting.env }, text.trim()) : null
   if (hasText) return failed(setting.name, `${setting.env} and ${fileVariable} are both set; set one of them`)
   if (setting.isFile) return found(setting, { source: 'env', from: fileVariable }, path.trim())
 
@@ -136,15 +141,18 @@ function fromEnvironment(setting: Setting, env: ReadonlyMap<string, string>, inp
   }
   // An empty file is an error, unlike an empty variable: a node without its secret would accept any peer.
   if (content === '') return failed(setting.name, `${fileVariable}: ${showPath(path)} is empty`)
-  return found(setting, { source: 'env', from: `${fileVariable}=${showPath(path)}` }, content, true)
+  return {
+    ...found(setting, { source: 'env', from: `${fileVariable}=${showPath(path)}` }, content),
+    confidential: true,
+  }
 }
 
-function checkVariableName(name: string): Collected {
+function checkVariableName(name: string): Entry {
   const suffix = name.endsWith(FILE_SUFFIX) ? FILE_SUFFIX : ''
   const stem = name.slice(0, name.length - suffix.length)
   const variables = SETTINGS.map(({ env }) => env)
   if (variables.includes(stem) || [...variables, ...OTHER_ENV].includes(name) || name.startsWith(OTHER_ENV_PREFIX))
-    return NOTHING
+    return null
   // The name of a line such as `QUORATE_SECRET: abc=` holds the value.
   const [word = ''] = /^[\w.-]*/.exec(name) ?? []
   if (word !== name) {
@@ -158,9 +166,9 @@ function checkVariableName(name: string): Collected {
   return failed(showPath(name), `${showPath(name)} is set, but there is no such setting${advice(meant)}`)
 }
 
-function fromConfigFile(input: ConfigInput): Collected {
+function fromConfigFile(input: ConfigInput): Entry | Entry[] {
   const path = input.configFile
-  if (path === null || isEmptyQuotes(path)) return NOTHING
+  if (path === null || isEmptyQuotes(path)) return null
   const file = showPath(path)
   let text: string
   try {
@@ -181,17 +189,16 @@ function fromConfigFile(input: ConfigInput): Collected {
   const { value } = json
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     return failed('config', `${file} is not a JSON object`)
-  return merge(Object.entries(value).map(([key, given]) => fromProperty(file, text, key, given)))
+  return Object.entries(value).map(([key, given]) => fromProperty(file, text, key, given))
 }
 
-function fromProperty(file: string, text: string, key: string, given: unknown): Collected {
-  if (key === '$schema') return NOTHING
+function fromProperty(file: string, text: string, key: string, given: unknown): Entry {
+  if (key === '$schema') return null
   const setting = SETTINGS.find(({ name }) => name === key)
   if (setting !== undefined) {
     // Inside a JSON string, the closing quote would follow a backslash.
     const isRepeated = text.split(new RegExp(`"${key}"\\s*:`)).length > 2
-    const { candidates } = found(setting, { source: 'file', from: file }, given)
-    return { candidates: candidates.map((candidate) => ({ ...candidate, isRepeated })), violations: [] }
+    return { ...found(setting, { source: 'file', from: file }, given), isRepeated }
   }
   const names = SETTINGS.map(({ name }) => name)
   const meant = meantName(key.replace(ENV_PREFIX, ''), names, SYNONYMS.setting)
@@ -232,22 +239,10 @@ function reason(error: unknown): string {
   return codeOf(error) || messageOf(error)
 }
 
-function found(
-  setting: Setting,
-  provenance: Provenance,
-  given: unknown,
-  confidential = setting.secret || setting.isFile,
-): Collected {
-  return { candidates: [{ setting, provenance, given, confidential }], violations: [] }
+function found(setting: Setting, provenance: Provenance, given: unknown): Candidate {
+  return { setting, provenance, given, confidential: setting.secret || setting.isFile }
 }
 
-function failed(setting: string, message: string): Collected {
-  return { candidates: [], violations: [{ setting, message }] }
-}
-
-function merge(parts: readonly Collected[]): Collected {
-  return {
-    candidates: parts.flatMap((part) => part.candidates),
-    violations: parts.flatMap((part) => part.violations),
-  }
+function failed(setting: string, message: string): Violation {
+  return { setting, message }
 }
