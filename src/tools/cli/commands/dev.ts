@@ -7,7 +7,7 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { InvalidArgumentError, type Command } from 'commander'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
-import { formatAddress, parseAddress } from '../../../support/config/address.ts'
+import { formatAddress, parseAddress, PORT_MAX } from '../../../support/config/address.ts'
 import { defaultMemoryBudget } from '../../../support/config/memory-default.ts'
 import { MASK } from '../../../support/config/messages.ts'
 import { HOME } from '../../../support/config/stray-syntax.ts'
@@ -44,7 +44,6 @@ interface DevFlags {
 
 const PORT_STEP = 10
 const SENTINEL_OFFSET = 9
-const PORT_MAX = 65_535
 /** How the user invokes the CLI, which differs between a clone and an installed package. */
 const COMMAND = IS_CLONE ? 'npm run -s quorate --' : 'quorate'
 /** Longer than a node's own drain deadline (10 s by default), so that a node can normally exit by itself. */
@@ -333,14 +332,8 @@ function tails(nodes: readonly ChildNode[]): string {
 
 function printExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void {
   const how = signal === null ? `exited with status ${code}` : `was killed by ${signal}`
-  printStatus(
-    io,
-    styled(
-      io.stderr,
-      'yellow',
-      `${node.plan.name} (pid ${node.pid}) ${how}; its log is ${shortPath(node.plan.logFile)}`,
-    ),
-  )
+  const line = `${node.plan.name} (pid ${node.pid}) ${how}; its log is ${shortPath(node.plan.logFile)}`
+  printStatus(io, styled(io.stderr, 'yellow', line))
   printStatus(io, `  to restart it: ${COMMAND} start ${withoutSecrets(node.plan.args).map(shellWord).join(' ')}`)
 }
 

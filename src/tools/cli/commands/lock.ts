@@ -102,15 +102,16 @@ async function runLocked(job: Job, flags: NodeFlags, io: CommandIo): Promise<voi
 }
 
 async function guard(child: GuardedCommand, lock: Lock, killAfterMs: number, io: CommandIo): Promise<void> {
+  let stopped = Promise.resolve()
   const onLost = (): void => {
     printStatus(io, `${escapeText(messageOf(lock.signal.reason))}; stopping the command`)
-    child.stop(killAfterMs)
+    stopped = child.stop(killAfterMs)
   }
   lock.signal.addEventListener('abort', onLost)
   const status = await child.ended
   const { signal } = lock
   if (signal.aborted) {
-    await child.stopped()
+    await stopped
     throw new CommandError('')
   }
   signal.removeEventListener('abort', onLost)

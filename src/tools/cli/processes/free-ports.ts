@@ -5,7 +5,11 @@ import { createServer, type Server } from 'node:net'
 /** Returns the ports that cannot be bound. */
 export async function portsInUse(host: string, ports: readonly number[]): Promise<number[]> {
   const taken: number[] = []
-  for (const port of ports) if (!(await isFree(host, port))) taken.push(port)
+  for (const port of ports) {
+    const server = await listenIfFree(host, port)
+    if (server === null) taken.push(port)
+    else await new Promise((resolve) => server.close(resolve))
+  }
   return taken
 }
 
@@ -16,10 +20,4 @@ export function listenIfFree(host: string, port: number): Promise<Server | null>
     server.once('error', () => resolve(null))
     server.listen({ host, port, exclusive: true }, () => resolve(server))
   })
-}
-
-async function isFree(host: string, port: number): Promise<boolean> {
-  const server = await listenIfFree(host, port)
-  if (server !== null) await new Promise((resolve) => server.close(resolve))
-  return server !== null
 }

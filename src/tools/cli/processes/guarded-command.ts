@@ -33,7 +33,6 @@ export class GuardedCommand {
   readonly ended: Promise<number>
   readonly #hasGroup: boolean
   #child: ChildProcess | null = null
-  #stopping: Promise<void> | null = null
 
   constructor([program = '', ...args]: readonly string[], env: Readonly<Record<string, string>>, io: CommandIo) {
     this.#hasGroup = io.stdin.isTTY !== true && process.platform !== 'win32'
@@ -53,19 +52,15 @@ export class GuardedCommand {
     if (this.#hasGroup || !FROM_TERMINAL.includes(signal)) this.#send(signal)
   }
 
-  /** Sends SIGTERM, and SIGKILL to whatever is left after `killAfterMs`. */
-  stop(killAfterMs: number): void {
-    this.#stopping ??= (async () => {
-      const killAt = performance.now() + killAfterMs
-      this.#send('SIGTERM')
-      while (this.#send(0) && performance.now() < killAt) await delay(POLL_MS)
-      this.#send('SIGKILL')
-    })()
-  }
-
-  /** Resolves when `stop` has done all that it can, which may be after the command's first process has ended. */
-  async stopped(): Promise<void> {
-    await this.#stopping
+  /**
+   * Sends SIGTERM, and SIGKILL to whatever is left after `killAfterMs`. Resolves when it has done all that it can, which
+   * may be after the command's first process has ended.
+   */
+  async stop(killAfterMs: number): Promise<void> {
+    const killAt = performance.now() + killAfterMs
+    this.#send('SIGTERM')
+    while (this.#send(0) && performance.now() < killAt) await delay(POLL_MS)
+    this.#send('SIGKILL')
   }
 
   /** Sends a signal to the command, or to its process group. Returns whether any process was left to receive it. */

@@ -5,7 +5,7 @@
 import { existsSync, globSync, readdirSync, statSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
-import { formatAddress, parseAddress } from '../../../support/config/address.ts'
+import { formatAddress, parseAddress, PORT_MAX } from '../../../support/config/address.ts'
 import { NAME_LENGTH_MAX, PROCESSES_MAX, type Settings } from '../../../support/config/settings.ts'
 import { formatBytes } from '../../../support/config/units.ts'
 import { nodeNameOf, processName } from '../../../core/ring/hosts.ts'
@@ -34,7 +34,6 @@ const AUTO_MEMORY_BYTES_MIN = 512 * MIB
 /** The smallest shares that a member accepts. */
 const SHARE_BYTES_MIN = { memoryBytesMax: MIB, diskBytesMax: 8 * MIB } as const
 const WEIGHT_MIN = 0.01
-const PORT_MAX = 65_535
 
 /**
  * The number of processes to run. Throws a `config` error if `--processes` is so low that a member with data in the

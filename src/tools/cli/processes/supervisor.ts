@@ -33,36 +33,27 @@ const KEEP_OTHERS = 'If you move this directory aside, move only its files: p2, 
 
 /** Resolves once all members have stopped or left the cluster. Rejects with `config` if one cannot start. */
 export async function supervise(
-  { settings: node, doubts, omitted }: Omit<Configuration, 'provenance'>,
+  configuration: SupervisorDeps['configuration'],
   count: number,
   env: CommandIo['env'],
   { stdout, stderr }: StandardOutputs,
   stopAsked: Promise<string>,
 ): Promise<void> {
+  const node = configuration.settings
   const plan = await planHost(node, count)
   await requireFreePorts(node, plan)
-  const { host } = node
   const { logger, destination } = await openLog({ ...node, processes: count }, stderr)
   for (const { name, data, diskBytesMax } of plan.members.map(({ settings }) => settings)) {
     if (data !== null && diskBytesMax !== null && hasData(data) && storedBytes(data) > diskBytesMax)
       logger.warn({ member: name, diskBytesMax }, OVER_SHARE)
   }
-  const url = `${node.tlsCert === null ? 'http' : 'https'}://${formatAddress(host, plan.sharedPort)}`
+  const url = `${node.tlsCert === null ? 'http' : 'https'}://${formatAddress(node.host, plan.sharedPort)}`
   const onReady = (): void => {
     stdout.write(`ready ${node.name} ${url} pid=${process.pid}\n`)
     // The supervisor cannot tell when the disk hangs, and has to pass on signals even then.
     if (node.data !== null) stderr.avoidHungDisk(node.data, () => true)
   }
-  const supervisor = new Supervisor({
-    plan,
-    doubts,
-    omitted,
-    env,
-    logger,
-    log: destination,
-    drainMs: node.drainMs,
-    onReady,
-  })
+  const supervisor = new Supervisor({ plan, configuration, env, logger, log: destination, onReady })
   void stopAsked.then((why) => supervisor.stop(why))
   await supervisor.run()
 }
@@ -86,12 +77,10 @@ async function requireFreePorts({ host, peerHost }: Settings, { sharedPort, memb
 
 interface SupervisorDeps {
   readonly plan: HostPlan
-  readonly doubts: Configuration['doubts']
-  readonly omitted: Configuration['omitted']
+  readonly configuration: Omit<Configuration, 'provenance'>
   readonly env: CommandIo['env']
   readonly logger: Logger
   readonly log: Pick<LineWriter, 'write'>
-  readonly drainMs: number
   /** Called once, when every member has become ready. */
   readonly onReady: () => void
 }
@@ -122,7 +111,7 @@ class Supervisor {
     this.#firstReady.resolve()
     const signalAll = (signal: NodeJS.Signals): void => this.#running.forEach((member) => member.kill(signal))
     signalAll('SIGTERM')
-    setTimeout(() => signalAll('SIGKILL'), this.#deps.drainMs + KILL_AFTER_MS).unref()
+    setTimeout(() => signalAll('SIGKILL'), this.#deps.configuration.settings.drainMs + KILL_AFTER_MS).unref()
   }
 
   async #keepRunning(member: MemberPlan): Promise<void> {
@@ -150,7 +139,8 @@ class Supervisor {
   }
 
   async #runOnce(member: MemberPlan, isFirst: boolean): Promise<MemberExit & { hasLeft: boolean }> {
-    const { plan, doubts, omitted, env, logger, log, onReady } = this.#deps
+    const { plan, configuration, env, logger, log, onReady } = this.#deps
+    const { doubts, omitted } = configuration
     // If other members serve or have data, the cluster exists. A first member that has lost its data must not form another.
     const siblings = plan.members
       .filter((other) => other !== member && (this.#serving.has(other) || hasData(other.settings.data)))
