@@ -5,11 +5,10 @@ import { mayRead, namedBuckets } from '../api/scopes.ts'
 import type { Bucket, Identity } from '../api/types.ts'
 import type { Loaded } from '../state/hooks.ts'
 import { go, hrefOf } from '../state/route.ts'
-import { Form } from '../ui/form.tsx'
+import { Form, SearchField } from '../ui/form.tsx'
 import { byName, formatCount } from '../ui/format.ts'
-import { Icon } from '../ui/icon.tsx'
 import { LinkList } from '../ui/link-list.tsx'
-import { Button, Card, Empty, Failure, IconButton, Loading } from '../ui/parts.tsx'
+import { Card, Empty, Failure, ListActions, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { BucketEstimate } from './bucket-size.tsx'
 import { kindOf } from './modes.ts'
@@ -56,26 +55,10 @@ export function BucketList({ listing: { value, error, reload }, current, identit
     )
     links.push({ href: hrefOf({ screen: 'data', bucket: filter }), isCurrent: false, content })
   }
-  const actions = (
-    <>
-      <IconButton icon="reload" label="Reload the buckets" title="Reload" onClick={reload} />
-      {onCreate && (
-        <Button aria-label="New bucket" onClick={onCreate}>
-          <Icon name="plus" /> New
-        </Button>
-      )}
-    </>
-  )
   return (
-    <Card title="Buckets" actions={actions}>
+    <Card title="Buckets" actions={<ListActions noun="bucket" onReload={reload} onCreate={onCreate} />}>
       <Form onSubmit={() => go({ screen: 'data', bucket: kinds.has(filter) ? filter : (matching[0] ?? filter) })}>
-        <input
-          type="search"
-          aria-label="Find a bucket"
-          placeholder="Find a bucket"
-          value={filter}
-          onInput={(event) => setFilter(event.currentTarget.value)}
-        />
+        <SearchField label="Find a bucket" value={filter} onChange={setFilter} />
       </Form>
       <Failure error={error} retry={reload} />
       {!value && !error && <Loading what="buckets" />}

@@ -20,7 +20,7 @@ export function BucketEstimate({ bucket, listing }: { bucket: string; listing: u
   const { value, error, reload } = useLoad(
     async (signal) => (isInView ? request<BucketSize>(`v1/buckets/${segment(bucket)}/size`, { signal }) : undefined),
     [bucket, isInView],
-    () => POLL_MS,
+    POLL_MS,
   )
   useEffect(reload, [listing])
   const missing = value?.unreported.length ? ` It was made without ${listed(value.unreported)}.` : ''

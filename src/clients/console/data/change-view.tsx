@@ -3,6 +3,7 @@
 
 import { useRef } from 'preact/hooks'
 import { ApiError, request, segment } from '../api/http.ts'
+import type { Settings } from '../api/types.ts'
 import { useLoad } from '../state/hooks.ts'
 import { hrefOf } from '../state/route.ts'
 import { Card, Empty, Failure, IconButton, Loading, Status, Table } from '../ui/parts.tsx'
@@ -46,18 +47,17 @@ interface Position {
 
 interface Props {
   readonly bucket: string
-  readonly hasFeed: boolean
-  readonly isCache: boolean
+  readonly settings: Settings
   readonly onConfigured: (() => void) | undefined
   readonly onClose: () => void
 }
 
-export function ChangeView({ bucket, hasFeed, isCache, onConfigured, onClose }: Props) {
+export function ChangeView({ bucket, settings, onConfigured, onClose }: Props) {
   return (
     <Card title="Live changes" actions={<IconButton icon="close" label="Close the live changes" onClick={onClose} />}>
-      {hasFeed ? (
+      {(settings.changesSeconds ?? 0) > 0 ? (
         <Changes bucket={bucket} />
-      ) : isCache ? (
+      ) : settings.eviction ? (
         <Empty title="A cache has no change feed">It evicts keys without a trace, which a feed would miss.</Empty>
       ) : (
         <Empty title="This bucket has no change feed">

@@ -3,7 +3,7 @@
 import { useMemo, useState } from 'preact/hooks'
 import type { KeyApi, Version } from '../api/keys.ts'
 import { useAction } from '../state/hooks.ts'
-import { Form, TextField } from '../ui/form.tsx'
+import { Form, SearchField, TextField } from '../ui/form.tsx'
 import { counted, formatCount } from '../ui/format.ts'
 import { Empty, Failure, IconButton } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
@@ -60,14 +60,7 @@ export function DataTypeView({ api, type, version, isWritable, onWritten }: Prop
           <div class="row spread">
             <h3>{counted(entries.length, type === 'set' ? 'element' : 'field')}</h3>
             {(entries.length > 10 || filter !== '') && (
-              <input
-                type="search"
-                class="short"
-                aria-label="Filter"
-                placeholder="Filter"
-                value={filter}
-                onInput={(e) => setFilter(e.currentTarget.value)}
-              />
+              <SearchField label="Filter" class="short" value={filter} onChange={setFilter} />
             )}
           </div>
           <ul class="entries mono">

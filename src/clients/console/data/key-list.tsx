@@ -6,9 +6,8 @@ import { useDebounced, useLoad } from '../state/hooks.ts'
 import { go, hrefOf } from '../state/route.ts'
 import { Dialog, Form, Segments, TextField } from '../ui/form.tsx'
 import { byName, counted } from '../ui/format.ts'
-import { Icon } from '../ui/icon.tsx'
 import { LinkList } from '../ui/link-list.tsx'
-import { Button, Card, Empty, Failure, IconButton, Loading } from '../ui/parts.tsx'
+import { Button, Card, Empty, Failure, ListActions, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { DeletePrefixDialog } from './delete-prefix.tsx'
 import { TurnOn } from './turn-on.tsx'
@@ -68,18 +67,9 @@ export function KeyList(props: Props) {
     isCurrent: key === current,
     content: <Visible text={key} />,
   }))
-  const actions = (
-    <>
-      <IconButton icon="reload" label="Reload the keys" title="Reload" onClick={reload} />
-      {isWritable && (
-        <Button aria-label="New key" onClick={() => setNewKey(typed)}>
-          <Icon name="plus" /> New
-        </Button>
-      )}
-    </>
-  )
+  const create = isWritable ? () => setNewKey(typed) : undefined
   return (
-    <Card title="Keys" actions={actions}>
+    <Card title="Keys" actions={<ListActions noun="key" onReload={reload} onCreate={create} />}>
       <Form onSubmit={() => typed !== '' && open(typed)}>
         <input
           type="search"

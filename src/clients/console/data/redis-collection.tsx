@@ -1,6 +1,7 @@
 // A Redis hash, set or sorted set as a table. It is stored as a JSON array, which `key-commands/model/collections.ts` describes.
 
 import { useMemo, useState } from 'preact/hooks'
+import { SearchField } from '../ui/form.tsx'
 import { counted, formatCount } from '../ui/format.ts'
 import { Table } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
@@ -19,14 +20,7 @@ export function RedisCollectionView({ collection: { type, rows } }: { collection
       <div class="row spread">
         <h3>{`A Redis ${type.name} with ${counted(rows.length, type.noun)}`}</h3>
         {rows.length >= FILTERED_MIN && (
-          <input
-            type="search"
-            class="short"
-            aria-label="Filter"
-            placeholder="Filter"
-            value={filter}
-            onInput={(event) => setFilter(event.currentTarget.value)}
-          />
+          <SearchField label="Filter" class="short" value={filter} onChange={setFilter} />
         )}
       </div>
       <div class="collection">

@@ -10,8 +10,10 @@ import { Button, Card, Notice } from '../ui/parts.tsx'
 import { type Change, ChangeDialog } from './change-dialog.tsx'
 import { isMoving, Transfers } from './transfers.tsx'
 
+type Started = Change & { readonly atMs: number }
+
 /** The last change that was started from this page. */
-const last = new Store<{ started: (Change & { readonly atMs: number }) | null }>({ started: null })
+const last = new Store<{ started: Started | null }>({ started: null })
 
 const DONE = {
   leave: 'has left the cluster',
@@ -73,38 +75,27 @@ export function useActions(polled: Polled): Actions {
 /** With `member`, the outcome of a change to another member is left out. */
 export function Progress({ polled, member }: { polled: Polled; member?: string }) {
   const { started } = useStore(last)
-  if (isMoving(polled))
-    return (
-      <Card title="Progress">
-        <Transfers polled={polled} />
-      </Card>
-    )
+  const content = isMoving(polled) ? <Transfers polled={polled} /> : noticesOf(polled, started, member)
+  return content && <Card title="Progress">{content}</Card>
+}
+
+/** Describes the pending replacements, or else the change that was started from this page. */
+function noticesOf(polled: Polled, started: Started | null, member: string | undefined) {
   const awaited = polled.cluster.replacements.filter((one) => member === undefined || one.member === member)
   const contact = polled.cluster.members.find(({ name }) => name === polled.node)
   if (awaited.length > 0)
-    return (
-      <Card title="Progress">
-        {awaited.map((one) => (
-          <Notice tone="info">
-            {one.member} will be replaced once {one.with} joins. Start it with the settings of {one.member} and{' '}
-            <code>{`--name ${one.with} --join ${shellWord(contact?.peerAddress ?? 'HOST')}`}</code>.
-          </Notice>
-        ))}
-      </Card>
-    )
+    return awaited.map((one) => (
+      <Notice tone="info">
+        {one.member} will be replaced once {one.with} joins. Start it with the settings of {one.member} and{' '}
+        <code>{`--name ${one.with} --join ${shellWord(contact?.peerAddress ?? 'HOST')}`}</code>.
+      </Notice>
+    ))
   if (started === null || (member !== undefined && member !== started.member.name)) return null
   const isDone =
     polled.askedAtMs > started.atMs &&
     (started.kind === 'weight' || !polled.cluster.members.some(({ name }) => name === started.member.name))
-  return (
-    <Card title="Progress">
-      {isDone ? (
-        <Notice tone="ok">{`${started.member.name} ${DONE[started.kind]}, and the change has finished.`}</Notice>
-      ) : (
-        <Notice tone="info">The change has been accepted.</Notice>
-      )}
-    </Card>
-  )
+  if (!isDone) return <Notice tone="info">The change has been accepted.</Notice>
+  return <Notice tone="ok">{`${started.member.name} ${DONE[started.kind]}, and the change has finished.`}</Notice>
 }
 
 function whyNotLeave({ status }: Member): string | false {

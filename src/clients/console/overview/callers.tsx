@@ -10,11 +10,7 @@ import { Visible } from '../ui/text.tsx'
 const POLL_MS = 5000
 
 export function Callers() {
-  const { value, error } = useLoad(
-    (signal) => request<CallerReport>('v1/callers?limit=6', { signal }),
-    [],
-    () => POLL_MS,
-  )
+  const { value, error } = useLoad((signal) => request<CallerReport>('v1/callers?limit=6', { signal }), [], POLL_MS)
   const missing = value?.unreported.length ? ` Requests through ${listed(value.unreported)} are not counted.` : ''
   const callers = value?.callers ?? []
   return (

@@ -22,6 +22,8 @@ const ERRORS: Series = [
   ['failed', 'Failed', '#e5534b'],
   ['shed', 'Refused for overload', '#d9a13b'],
 ]
+const RATE = { unit: 'per second', format: formatRate, isSummed: true }
+const PERCENTILE = { unit: 'p99', format: formatLatency, isSummed: false }
 /** In seconds. The time axis starts short, so that a page that was just opened does not show empty charts. */
 const SPANS = [30, 60]
 /** These greys are legible on both themes, so a change of theme needs no redraw. */
@@ -37,33 +39,9 @@ export function Charts(props: { history: readonly Sample[] }) {
   return (
     <div class="stack tight">
       <div class="thirds">
-        <Chart
-          title="Requests"
-          unit="per second"
-          series={REQUESTS}
-          history={history}
-          note={idle}
-          format={formatRate}
-          isSummed
-        />
-        <Chart
-          title="Latency"
-          unit="p99"
-          series={LATENCY}
-          history={history}
-          note={idle}
-          format={formatLatency}
-          isSummed={false}
-        />
-        <Chart
-          title="Errors"
-          unit="per second"
-          series={ERRORS}
-          history={history}
-          note={ifFlat(ERRORS, 'errors')}
-          format={formatRate}
-          isSummed
-        />
+        <Chart title="Requests" series={REQUESTS} {...RATE} history={history} note={idle} />
+        <Chart title="Latency" series={LATENCY} {...PERCENTILE} history={history} note={idle} />
+        <Chart title="Errors" series={ERRORS} {...RATE} history={history} note={ifFlat(ERRORS, 'errors')} />
       </div>
       <p class="note">
         The charts cover only the time that this tab has watched. Nothing is known about the shaded time.

@@ -14,11 +14,7 @@ const POLL_MS = 3000
 const HOT_PER_SECOND_MIN = 5
 
 export function HotKeys() {
-  const { value, error } = useLoad(
-    (signal) => request<HotKeyReport>('v1/hot-keys?limit=6', { signal }),
-    [],
-    () => POLL_MS,
-  )
+  const { value, error } = useLoad((signal) => request<HotKeyReport>('v1/hot-keys?limit=6', { signal }), [], POLL_MS)
   const missing = value?.unreported.length ? ` Requests through ${listed(value.unreported)} are not counted.` : ''
   const keys = (value?.keys ?? []).filter((one) => one.readsPerSecond + one.writesPerSecond >= HOT_PER_SECOND_MIN)
   const most = Math.max(...keys.map((one) => one.readsPerSecond + one.writesPerSecond))

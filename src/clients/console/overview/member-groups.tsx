@@ -1,21 +1,22 @@
-// The rows of a table of members, grouped by host if some host has several members, and otherwise by zone.
+// A table of members, grouped by host if some host has several members, and otherwise by zone.
 
 import type { ComponentChildren } from 'preact'
 import type { Member } from '../api/types.ts'
 import type { Polled } from '../state/feed.ts'
 import { hasSharedHost, hostOf } from '../state/hosts.ts'
 import { byName } from '../ui/format.ts'
+import { Table } from '../ui/parts.tsx'
 import { sortedMembers } from './member-state.tsx'
 
 interface Props {
   readonly polled: Polled
-  readonly columns: number
+  readonly head: readonly string[]
   /** False for a table that has a column for the zone. */
   readonly showsZones: boolean
   readonly row: (member: Member) => ComponentChildren
 }
 
-export function MemberGroups({ polled, columns, showsZones, row }: Props) {
+export function MemberGroups({ polled, head, showsZones, row }: Props) {
   const members = sortedMembers(polled)
   const byHost = hasSharedHost(members)
   const byZone = showsZones && members.some(({ zone }) => zone !== null)
@@ -29,7 +30,7 @@ export function MemberGroups({ polled, columns, showsZones, row }: Props) {
   const zonesOf = (group: readonly Member[]): string[] =>
     byHost && byZone ? group.flatMap((one) => (one.zone === null || one.zone === hostOf(one) ? [] : [one.zone])) : []
   return (
-    <>
+    <Table label="Members" head={head}>
       {[...new Set(members.map(titleOf))].sort(byName).map((title) => {
         const group = members.filter((member) => titleOf(member) === title)
         const notes = [...[...new Set(zonesOf(group))].map((zone) => `zone ${zone}`), reachable(group)]
@@ -37,7 +38,7 @@ export function MemberGroups({ polled, columns, showsZones, row }: Props) {
           <tbody key={title} class="stacked">
             {title && (
               <tr class="group">
-                <th scope="rowgroup" colSpan={columns}>
+                <th scope="rowgroup" colSpan={head.length}>
                   {title} <span class="note">{notes.join(', ')}</span>
                 </th>
               </tr>
@@ -46,7 +47,7 @@ export function MemberGroups({ polled, columns, showsZones, row }: Props) {
           </tbody>
         )
       })}
-    </>
+    </Table>
   )
 }
 

@@ -27,7 +27,7 @@ export function Storage(props: { polled: Polled; member?: string; children?: Com
     const { node, storage } = await request<NodeStats & { node: string }>('v1/stats', { signal })
     latest.set({ readings: new Map(latest.state.readings).set(node, { ...storage, atMs: Date.now() }) })
   }
-  const { error } = useLoad(poll, [], () => POLL_MS)
+  const { error } = useLoad(poll, [], POLL_MS)
   const shown = [...readings]
     .filter(([name]) => polled.cluster.members.some((one) => one.name === name) && name === (member ?? name))
     .sort(([a], [b]) => byName(a, b))

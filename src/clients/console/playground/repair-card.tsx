@@ -35,7 +35,7 @@ export function RepairCard({ polled, hints }: { polled: Polled; hints: number })
   const poll = useLoad(
     async (signal) => ({ askedAtMs: Date.now(), ...(await request<DevRepairStatus>(PATH, { signal })) }),
     [],
-    () => POLL_MS,
+    POLL_MS,
   )
   const isPollOutdated = wanted !== null && wanted.confirmedAtMs >= (poll.value?.askedAtMs ?? 0)
   const shown = isPollOutdated ? wanted.switches : poll.value

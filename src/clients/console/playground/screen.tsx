@@ -28,11 +28,7 @@ export function PlaygroundScreen({ polled }: { polled: Polled }) {
   const [choice, setChoice] = useState(polled.node)
   const [error, setError] = useState<Error>()
   const chosen = names.includes(choice) ? choice : polled.node
-  const poll = useLoad(
-    async (signal) => ({ askedAtMs: Date.now(), ...(await readLinks(signal)) }),
-    [],
-    () => POLL_MS,
-  )
+  const poll = useLoad(async (signal) => ({ askedAtMs: Date.now(), ...(await readLinks(signal)) }), [], POLL_MS)
   // A request or a step changes the hints, which should show at once.
   const progress = `${log[0]?.exchange.id} ${outcomes.length}`
   useEffect(poll.reload, [progress])

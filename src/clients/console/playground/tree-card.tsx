@@ -16,7 +16,7 @@ export function TreeCard({ keyName, primaries }: { keyName: string; primaries: r
   const poll = useLoad(
     (signal) => Promise.all(primaries.map((member) => readCopy(member, keyName, signal))),
     [keyName, primaries.join()],
-    () => POLL_MS,
+    POLL_MS,
   )
   const copies = poll.error ? [] : (poll.value ?? [])
   const lose = (member: string): void => action.run(() => loseCopy(member, keyName).finally(poll.reload))

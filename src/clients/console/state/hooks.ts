@@ -17,7 +17,7 @@ export interface Loaded<T> {
 export function useLoad<T>(
   load: (signal: AbortSignal) => Promise<T>,
   deps: readonly (string | number | boolean | null | undefined)[],
-  everyMs?: (value: T | undefined) => number,
+  everyMs?: number | ((value: T | undefined) => number),
 ): Loaded<T> {
   const id = JSON.stringify(deps)
   const [turn, setTurn] = useState(0)
@@ -38,7 +38,7 @@ export function useLoad<T>(
           setState((last) => ({ id, turn, value: last?.id === id ? last.value : undefined, error: asError(error) }))
         }
         if (everyMs === undefined) return
-        await delay(everyMs(value))
+        await delay(typeof everyMs === 'number' ? everyMs : everyMs(value))
         await visible()
       } while (!signal.aborted)
     }

@@ -74,6 +74,19 @@ export function SelectField(props: FieldProps<string> & { options: readonly (str
   )
 }
 
+/** The label is also the placeholder. */
+export function SearchField({ label, onChange, ...rest }: FieldProps<string> & { class?: string }) {
+  return (
+    <input
+      type="search"
+      aria-label={label}
+      placeholder={label}
+      onInput={(event) => onChange(event.currentTarget.value)}
+      {...rest}
+    />
+  )
+}
+
 export function CheckField({ label, hint, value, onChange, disabled = false }: FieldProps<boolean>) {
   return (
     <label class="check">

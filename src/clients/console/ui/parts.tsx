@@ -40,6 +40,20 @@ export function IconButton({ icon, label, ...props }: ComponentProps<'button'> &
   )
 }
 
+/** The buttons above a list. `noun` names one of its items. */
+export function ListActions(props: { noun: string; onReload: () => void; onCreate: (() => void) | undefined }) {
+  return (
+    <>
+      <IconButton icon="reload" label={`Reload the ${props.noun}s`} title="Reload" onClick={props.onReload} />
+      {props.onCreate && (
+        <Button aria-label={`New ${props.noun}`} onClick={props.onCreate}>
+          <Icon name="plus" /> New
+        </Button>
+      )}
+    </>
+  )
+}
+
 export function Status({ tone, children }: Parent & { tone: Tone }) {
   return (
     <span class={`status ${tone}`}>
