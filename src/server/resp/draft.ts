@@ -12,49 +12,52 @@ import {
   withTombstone,
 } from '../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
+import type { NodeApi } from '../node/api.ts'
 import { POSSIBLY_LOST } from './failures.ts'
+import type { RespLimits } from './limits.ts'
 import { ValueTooLarge } from './reply.ts'
+
+/** All that a key command may depend on. It is minimal, because the command may run on another node. */
+export interface Context {
+  readonly node: Pick<NodeApi, 'nowMs'>
+  readonly limits: Pick<RespLimits, 'valueBytesMax'>
+  /** Returns a number from 0 up to, but not including, 1. */
+  readonly random: () => number
+}
 
 export class Draft {
   cell: Cell
-  /** A clock that stands still, as in a Redis script. */
-  readonly node: { nowMs(): number }
-  readonly limits: { readonly valueBytesMax: number }
-  readonly random: () => number
+  /** Its clock stands still, as in a Redis script. */
+  readonly context: Context
   /** See `NodeApi.damagedAtMs`. */
   readonly #damagedAtMs: number
 
-  constructor(cell: Cell, nowMs: number, valueBytesMax: number, random: () => number, damagedAtMs: number) {
-    this.#damagedAtMs = damagedAtMs
+  constructor(cell: Cell, context: Context, damagedAtMs: number) {
     this.cell = cell
-    this.node = { nowMs: () => nowMs }
-    this.limits = { valueBytesMax }
-    this.random = random
+    this.context = context
+    this.#damagedAtMs = damagedAtMs
   }
 
   /** Throws if the step needs the value of an absent key that damage may have taken. */
   apply(step: Step): StepResult {
+    const { limits, node } = this.context
     const mayBeLost = this.cell.value === null && (this.cell.removedAtMs ?? 0) < this.#damagedAtMs
     if (mayBeLost && dependsOnValue(step)) throw POSSIBLY_LOST
-    const limited = step.op === 'append' ? { ...step, by: BigInt(this.limits.valueBytesMax) } : step
-    const { cell, result } = applyStep(this.cell, mayBeLost ? withTombstone(limited) : limited, this.node.nowMs())
+    const limited = step.op === 'append' ? { ...step, by: BigInt(limits.valueBytesMax) } : step
+    const { cell, result } = applyStep(this.cell, mayBeLost ? withTombstone(limited) : limited, node.nowMs())
     this.cell = cell
     return result
   }
 
-  /** Sets the value and keeps the expiry. */
+  /** Sets the value and keeps the expiry. Throws if the value is too large. */
   replace(content: Content): void {
-    this.requireRoom(content.bytes.length)
-    this.apply({ ...GET, op: 'replace', content })
-  }
-
-  /** Throws if a value of this size is too large. */
-  requireRoom(bytes: number): void {
-    const { valueBytesMax } = this.limits
+    const { valueBytesMax } = this.context.limits
+    const bytes = content.bytes.length
     if (bytes > valueBytesMax)
       throw new ValueTooLarge(
         `ERR a value has at most ${valueBytesMax} bytes, and this one would have ${bytes} or more`,
       )
+    this.apply({ ...GET, op: 'replace', content })
   }
 }
 
@@ -71,25 +74,15 @@ export class Drafts {
    * discarded.
    */
   hasRefusedWrite = false
-  readonly node: Draft['node']
-  readonly limits: Draft['limits']
-  readonly random: () => number
+  readonly context: Context
   readonly #cells: Cells
   readonly #damagedAtMs: ((key: string) => number) | undefined
   readonly #drafts = new Map<string, Draft>()
 
-  constructor(
-    cells: Cells,
-    nowMs: number,
-    valueBytesMax: number,
-    random: () => number,
-    damagedAtMs?: (key: string) => number,
-  ) {
+  constructor(cells: Cells, context: Context, damagedAtMs?: (key: string) => number) {
     this.#cells = cells
+    this.context = context
     this.#damagedAtMs = damagedAtMs
-    this.node = { nowMs: () => nowMs }
-    this.limits = { valueBytesMax }
-    this.random = random
   }
 
   get size(): number {
@@ -115,7 +108,7 @@ export class Drafts {
     let draft = this.#drafts.get(key)
     if (draft === undefined) {
       const damagedAtMs = this.#cells.has(key) ? (this.#damagedAtMs?.(key) ?? 0) : 0
-      draft = new Draft(this.#cellOf(key), this.node.nowMs(), this.limits.valueBytesMax, this.random, damagedAtMs)
+      draft = new Draft(this.#cellOf(key), this.context, damagedAtMs)
       this.#drafts.set(key, draft)
     }
     return draft

@@ -34,6 +34,12 @@ export function exclusiveJob(task: Task): Job {
   return { operations: 1, reservedBytes: 0, isExclusive: true, run }
 }
 
+/** The job for a task that may run beside other commands of its connection. The task must not throw. */
+export function concurrentJob(task: Task, operations: number, reservedBytes: number): Job {
+  const run: Job['run'] = (execution, receiver) => answer(receiver, task(execution))
+  return { operations, reservedBytes, isExclusive: false, run }
+}
+
 export function groupSizeOf({ node }: Shared, keysMax: number = GROUP_KEYS_MAX): number {
   return Math.min(keysMax, Math.ceil(WINDOW_BYTES / node.largestValueBytes))
 }
@@ -44,17 +50,8 @@ export function groupSizeOf({ node }: Shared, keysMax: number = GROUP_KEYS_MAX):
  */
 export function jobOnKeys(keys: readonly string[], task: Task, shared: Shared): Job {
   if (keys.length > groupSizeOf(shared)) return exclusiveJob(task)
-  const run: Job['run'] = (execution, receiver) =>
-    answer(
-      receiver,
-      execution.queues.inTurn(keys, () => task(execution)),
-    )
-  return {
-    operations: keys.length,
-    reservedBytes: keys.length * shared.node.largestValueBytes,
-    isExclusive: false,
-    run,
-  }
+  const inTurn: Task = (execution) => execution.queues.inTurn(keys, () => task(execution))
+  return concurrentJob(inTurn, keys.length, keys.length * shared.node.largestValueBytes)
 }
 
 export function jobOf(plan: CommandPlan, shared: Shared): Job {

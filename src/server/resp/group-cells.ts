@@ -21,17 +21,13 @@ export interface GroupRun {
 
 export class GroupCells {
   /** The cells as they were locked, with the changes of all accepted runs. The group commits these. */
-  readonly #accepted: Map<string, Cell>
+  readonly accepted: Map<string, Cell>
   /** The changes of the runs in the current slice, which are not accepted yet. */
   readonly #tentative = new Map<string, Cell>()
   #isClosed = false
 
   constructor(locked: Cells) {
-    this.#accepted = new Map(locked)
-  }
-
-  get accepted(): Cells {
-    return this.#accepted
+    this.accepted = new Map(locked)
   }
 
   startRun(keys: readonly string[]): GroupRun {
@@ -51,7 +47,7 @@ export class GroupCells {
   }
 
   accept(changes: Cells): void {
-    for (const [key, cell] of changes) this.#accepted.set(key, cell)
+    for (const [key, cell] of changes) this.accepted.set(key, cell)
   }
 
   /** Skips the runs that have not begun. */
@@ -61,11 +57,11 @@ export class GroupCells {
 
   #read(keys: readonly string[]): Cells | null {
     if (this.#isClosed) return null
-    return new Map(keys.map((key) => [key, this.#tentative.get(key) ?? (this.#accepted.get(key) as Cell)]))
+    return new Map(keys.map((key) => [key, this.#tentative.get(key) ?? (this.accepted.get(key) as Cell)]))
   }
 
   /** A change replaces its cell, so it is enough to compare identities. */
   #isAccepted(cells: Cells): boolean {
-    return cells.entries().every(([key, cell]) => cell === this.#accepted.get(key))
+    return cells.entries().every(([key, cell]) => cell === this.accepted.get(key))
   }
 }

@@ -5,9 +5,8 @@
 // Invariant: the reply is that of the last attempt, and none is made once the connection has sent another command.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { answer } from '../../core/receiver.ts'
 import type { AuditNote, CommandPlan } from './commands/command.ts'
-import { type Job, runOperations } from './execution.ts'
+import { concurrentJob, type Job, runOperations, type Task } from './execution.ts'
 import type { Result } from './key-operation.ts'
 import { LOCK_WAIT_MS } from './limits.ts'
 
@@ -36,11 +35,11 @@ export class LockWaits {
     const { key, steps } = plan.operations[0] ?? { key: '', steps: [] }
     const token = steps.length === 1 && steps[0]?.condition === 'absent' ? steps[0].content?.bytes : undefined
     if (token === undefined || token.length > TOKEN_BYTES_MAX || plan.operations.length > 1) return job
-    const run: Job['run'] = (execution, receiver) => {
+    const task: Task = (execution) => {
       const attempt = (): Promise<Results> => runOperations(plan.operations, execution)
-      answer(receiver, this.#acquire(key, token, attempt, execution.note).then(plan.reply))
+      return this.#acquire(key, token, attempt, execution.note).then(plan.reply)
     }
-    return { operations: job.operations, reservedBytes: job.reservedBytes, isExclusive: false, run }
+    return concurrentJob(task, job.operations, job.reservedBytes)
   }
 
   async #acquire(key: string, token: Uint8Array, attempt: () => Promise<Results>, note: AuditNote): Promise<Results> {

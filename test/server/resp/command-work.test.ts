@@ -27,7 +27,7 @@ function setFrom(first: number): Cell {
 }
 
 function run(...texts: string[]): { reply: Reply; changed: string[] } {
-  const drafts = new Drafts(SETS, 0, 1 << 20, Math.random)
+  const drafts = new Drafts(SETS, { node: { nowMs: () => 0 }, limits: { valueBytesMax: 1 << 20 }, random: Math.random })
   const words = texts.map((text) => Buffer.from(text)) as unknown as Words
   const reply = runOnDrafts(drafts, COMMANDS.get(texts[0] as string) as KeyCommand, words)
   return { reply, changed: [...drafts.changes.keys()] }

@@ -11,7 +11,8 @@ import type { Words } from '../../../src/server/resp/parser.ts'
 import { attempt, type Reply, ValueTooLarge } from '../../../src/server/resp/reply.ts'
 
 const ABSENT: Cell = { revision: 0, value: null }
-const draftOf = (cell: Cell, valueBytesMax: number = 1 << 20): Draft => new Draft(cell, 0, valueBytesMax, Math.random)
+const draftOf = (cell: Cell, valueBytesMax: number = 1 << 20): Draft =>
+  new Draft(cell, { node: { nowMs: () => 0 }, limits: { valueBytesMax }, random: Math.random }, 0)
 const textOf = ({ value }: Cell): string => Buffer.from(value?.content.bytes ?? []).toString()
 
 function run(draft: Draft, line: string): Reply {
@@ -19,7 +20,7 @@ function run(draft: Draft, line: string): Reply {
   const { change, plan } = COMMANDS.get(String(words[0])) as KeyCommand
   return attempt(() => {
     if (change) return change(words, draft)
-    const { operations, reply } = plan(words, draft)
+    const { operations, reply } = plan(words, draft.context)
     return reply(operations.flatMap(({ steps }) => steps.map((step) => draft.apply(step))))
   })
 }

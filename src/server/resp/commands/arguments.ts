@@ -7,10 +7,10 @@ import { type Content, NO_META } from '../../../core/causality/version.ts'
 import { checkContent, checkKey } from '../../service/checks.ts'
 import { KEY_BYTES_MAX, TTL_SECONDS_MAX } from '../../service/limits.ts'
 import { BINARY_KEY_BYTES_MAX, nameOfKey } from '../../../support/binary-keys.ts'
+import type { Context } from '../draft.ts'
 import { errorOfRejected } from '../failures.ts'
 import type { Words } from '../parser.ts'
 import { OrdinaryError, ReplyError } from '../reply.ts'
-import type { Context } from './command.ts'
 
 export const SYNTAX: ReplyError = new ReplyError('ERR syntax error')
 export const NOT_AN_INTEGER: ReplyError = new OrdinaryError('ERR value is not an integer or out of range')

@@ -64,17 +64,12 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
   return OK
 }
 
+function flushing(bucketsOf: (execution: Execution) => readonly string[]): ScanCommand {
+  const run: ScanCommand['run'] = (words, execution) => flush(words, execution, bucketsOf(execution))
+  return { kind: 'scan', access: 'write', arity: -1, run }
+}
+
 export const FLUSH_COMMANDS: Readonly<Record<string, ScanCommand>> = {
-  flushdb: {
-    kind: 'scan',
-    access: 'write',
-    arity: -1,
-    run: (words, execution) => flush(words, execution, [execution.target.bucket]),
-  },
-  flushall: {
-    kind: 'scan',
-    access: 'write',
-    arity: -1,
-    run: (words, execution) => flush(words, execution, [...execution.shared.databases.buckets.values()]),
-  },
+  flushdb: flushing(({ target }) => [target.bucket]),
+  flushall: flushing(({ shared }) => [...shared.databases.buckets.values()]),
 }

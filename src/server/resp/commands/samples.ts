@@ -4,12 +4,13 @@
 import type { Collection, CollectionType } from '../../../extensions/key-commands/model/decoded-collection.ts'
 import type { Member } from '../../../extensions/key-commands/model/member-list.ts'
 import { GET } from '../../../extensions/key-commands/model/steps.ts'
+import type { Context } from '../draft.ts'
 import { COSTLY_ELEMENTS_MIN, SAMPLE_BYTES_MAX, SAMPLE_MEMBERS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { type Reply, ReplyError } from '../reply.ts'
 import { integerOf, SYNTAX, wordOf } from './arguments.ts'
 import { bulkOf, collectionIn } from './collections.ts'
-import type { Context, KeyCommand } from './command.ts'
+import type { KeyCommand } from './command.ts'
 import { onKey, reading } from './plans.ts'
 
 const COUNT_MAX = 2n ** 63n - 1n

@@ -2,7 +2,7 @@
 
 import { GET, isInt64, type Step } from '../../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../../core/causality/version.ts'
-import type { Draft } from '../draft.ts'
+import type { Context, Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
 import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply, ReplyError, ValueTooLarge } from '../reply.ts'
@@ -23,7 +23,7 @@ import {
   WRONG_TYPE,
   wrongArity,
 } from './arguments.ts'
-import type { Context, KeyCommand, CommandPlan } from './command.ts'
+import type { KeyCommand, CommandPlan } from './command.ts'
 import { addFloats, floatOf, NOT_A_FLOAT } from './floats.ts'
 import { changing, DELETE, GET_STRING, STRLEN, onKey, PERSIST, reading, writing } from './plans.ts'
 
@@ -148,9 +148,9 @@ function setrange(words: Words, draft: Draft): Reply {
   const offset = Number(integerOf(words[2]))
   const patch = words[3] as Buffer
   if (offset < 0) throw new ReplyError('ERR offset is out of range')
-  const before = stringIn(draft) ?? contentOf(undefined, draft)
+  const before = stringIn(draft) ?? contentOf(undefined, draft.context)
   if (patch.length === 0) return before.bytes.length
-  if (offset + patch.length > draft.limits.valueBytesMax) throw tooLong(draft)
+  if (offset + patch.length > draft.context.limits.valueBytesMax) throw tooLong(draft.context)
   const bytes = Buffer.concat([before.bytes], Math.max(before.bytes.length, offset + patch.length))
   bytes.set(patch, offset)
   draft.replace({ ...before, bytes })
@@ -158,7 +158,7 @@ function setrange(words: Words, draft: Draft): Reply {
 }
 
 function incrbyfloat(words: Words, draft: Draft): Reply {
-  const before = stringIn(draft) ?? contentOf(Buffer.from('0'), draft)
+  const before = stringIn(draft) ?? contentOf(Buffer.from('0'), draft.context)
   const value = floatOf(before.bytes)
   const amount = floatOf(words[2] as Buffer)
   if (value === null || amount === null) throw NOT_A_FLOAT
