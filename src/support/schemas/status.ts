@@ -313,8 +313,7 @@ export const HealthJson = Type.Object({
 
 export const ReadyJson = Type.Object({ status: Type.Literal('ready'), node: text() })
 
-const usage = (used: string, limit: string) =>
-  Type.Object({ usedBytes: Type.Number({ description: used }), bytesMax: Type.Number({ description: limit }) })
+const usage = (used: string, limit: string) => Type.Object({ usedBytes: number(used), bytesMax: number(limit) })
 
 const vitalsJson = Type.Object({
   atMs: count('The member’s monotonic clock. Divide the growth of a counter by the growth of this to get a rate.'),

@@ -10,26 +10,19 @@ export type Sample = readonly [labels: Readonly<Record<string, string | number>>
 /** One value, a value for each label set, or null for a metric that has no value at the moment. */
 export type Samples = number | readonly Sample[] | null
 
-interface MetricOptions {
-  readonly name: string
-  readonly help: string
-  readonly labelNames: string[]
-  readonly registers: Registry[]
-}
-
 export class MetricSet {
   readonly #registry = new Registry()
   readonly #histograms: string[] = []
 
   gauge(name: string, help: string, samples: Samples): void {
-    const gauge = new Gauge(this.#options(name, help, samples))
+    const gauge = new Gauge({ name, help, labelNames: labelNamesOf(samples), registers: [this.#registry] })
     // The client initializes a metric without labels to 0, which would look like a measurement.
     if (listOf(samples).length === 0) gauge.remove()
     for (const [labels, value] of listOf(samples)) gauge.set(printable(labels), value)
   }
 
   counter(name: string, help: string, samples: Samples): void {
-    const counter = new Counter(this.#options(name, help, samples))
+    const counter = new Counter({ name, help, labelNames: labelNamesOf(samples), registers: [this.#registry] })
     for (const [labels, value] of listOf(samples)) counter.inc(printable(labels), Math.max(0, value))
   }
 
@@ -40,11 +33,10 @@ export class MetricSet {
   async text(): Promise<string> {
     return [await this.#registry.metrics(), ...this.#histograms].join('\n')
   }
+}
 
-  #options(name: string, help: string, samples: Samples): MetricOptions {
-    const labelNames = Object.keys(listOf(samples)[0]?.[0] ?? {})
-    return { name, help, labelNames, registers: [this.#registry] }
-  }
+function labelNamesOf(samples: Samples): string[] {
+  return Object.keys(listOf(samples)[0]?.[0] ?? {})
 }
 
 /** Leaves out values that are not finite: a NaN would keep every alert on the metric from firing. */

@@ -148,6 +148,10 @@ function countClass(counts: number[], status: number): void {
   counts[digit] = (counts[digit] ?? 0) + 1
 }
 
+function samplesBy(label: string, counts: Iterable<readonly [string, number]>): Sample[] {
+  return Array.from(counts, ([name, count]) => [{ [label]: name }, count])
+}
+
 function samplesByClass(labels: Sample[0], counts: readonly number[]): Sample[] {
   return [2, 3, 4, 5].map((digit) => [{ ...labels, class: `${digit}xx` }, counts[digit] ?? 0])
 }
@@ -156,7 +160,7 @@ function addWatchers(set: MetricSet, stats: WatcherMetrics, responses: Record<Wa
   set.gauge(
     'quorate_watchers',
     'Open long polls and streams, of keys and of change feeds.',
-    Object.entries(stats.open).map(([kind, count]) => [{ kind }, count]),
+    samplesBy('kind', Object.entries(stats.open)),
   )
   set.gauge('quorate_watchers_max', 'The limit on watchers of both kinds together.', stats.max)
   set.gauge('quorate_watch_streams', 'Watchers that are streams of server-sent events.', stats.streams)
@@ -199,16 +203,8 @@ function addRedis(set: MetricSet, redis: RedisCounters): void {
     [{ result: 'accepted' }, redis.accepted],
     [{ result: 'rejected' }, redis.rejected],
   ])
-  set.counter(
-    'quorate_redis_commands_total',
-    'Redis commands received.',
-    [...redis.commands].map(([command, count]) => [{ command }, count]),
-  )
-  set.counter(
-    'quorate_redis_errors_total',
-    'Error replies to Redis clients.',
-    [...redis.errors].map(([code, count]) => [{ code }, count]),
-  )
+  set.counter('quorate_redis_commands_total', 'Redis commands received.', samplesBy('command', redis.commands))
+  set.counter('quorate_redis_errors_total', 'Error replies to Redis clients.', samplesBy('code', redis.errors))
   set.counter(
     'quorate_redis_refused_total',
     'Redis commands that were refused as unsupported, invalid or beyond a limit.',
@@ -237,7 +233,7 @@ function addAdmission(set: MetricSet, stats: AdmissionMetrics): void {
   set.counter(
     'quorate_admission_shed_total',
     'Requests and batch operations that admission control refused or dropped.',
-    Object.entries(shed).map(([reason, count]) => [{ reason }, count]),
+    samplesBy('reason', Object.entries(shed)),
   )
 }
 

@@ -19,31 +19,27 @@ export class Experiments {
   }
 }
 
-function repairFindings({ handoff, antiEntropy }: DevRepair): Finding[] {
+function* repairFindings({ handoff, antiEntropy }: DevRepair): Generator<Finding> {
   const paused = [...(handoff ? [] : ['hinted handoff']), ...(antiEntropy ? [] : ['anti-entropy'])]
-  if (paused.length === 0) return []
-  return [
-    finding(
+  if (paused.length > 0)
+    yield finding(
       'experiment',
       `An experiment has paused ${named(paused)}.`,
       'To resume the repairs, send PUT /v1/dev/repair with the body {}.',
-    ),
-  ]
+    )
 }
 
-function linkFindings({ cut, delayMs, dropRate }: DevLinks): Finding[] {
+function* linkFindings({ cut, delayMs, dropRate }: DevLinks): Generator<Finding> {
   const pairs = [...new Set(cut.map((pair) => pair.toSorted().join(' ↔ ')))]
   const faults = [
     ...(pairs.length > 0 ? [`has cut the ${pairs.length === 1 ? 'link' : 'links'} ${named(pairs)}`] : []),
     ...(delayMs > 0 ? [`delays all links by ${delayMs} ms`] : []),
     ...(dropRate > 0 ? [`drops ${Number((100 * dropRate).toPrecision(3))}% of the messages between nodes`] : []),
   ]
-  if (faults.length === 0) return []
-  return [
-    finding(
+  if (faults.length > 0)
+    yield finding(
       'experiment',
       `An experiment ${faults.join(', and ')}.`,
       'To heal the links, send PUT /v1/dev/links with the body {}.',
-    ),
-  ]
+    )
 }

@@ -3,8 +3,7 @@
 // Under a steady load of writes, nearly every sync finds a write that is still on its way, so the reports are limited
 // in rate. A repair that comes too early is not dropped: it is added to the next report of its kind.
 
-import type { Clock } from '../../../support/ports/clock.ts'
-import type { Logger } from '../../../support/telemetry/log.ts'
+import type { NodeOptions } from '../options.ts'
 
 /** After a quiet time, this many reports of each kind appear at once. */
 export const REPORTS_BURST = 5
@@ -36,11 +35,7 @@ class Tally {
   }
 }
 
-export interface RepairReportsDeps {
-  readonly name: string
-  readonly clock: Clock
-  readonly logger: Logger
-}
+type RepairReportsDeps = Pick<NodeOptions, 'name' | 'clock' | 'logger'>
 
 export class RepairReports {
   readonly #deps: RepairReportsDeps
