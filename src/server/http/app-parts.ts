@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { FastifyBaseLogger } from 'fastify'
-import type { NodeApi } from '../node/api.ts'
+import type { NodeApi } from '../node/node.ts'
 import type { RedisSettings } from '../../support/schemas/status.ts'
 import { AccessControl } from '../service/access-control.ts'
 import { Admission } from '../service/admission.ts'

@@ -13,9 +13,7 @@ import { hexOf } from '../../core/hash64.ts'
 import { type KeyName, partitionOf } from '../../core/ring/partition.ts'
 import { WordHash } from '../../core/word-hash.ts'
 import { buildTree, TimeSlicer } from '../../dynamo/repair/throttle.ts'
-import type { Clock } from '../../support/ports/clock.ts'
 import type { ReplicaCopy } from '../../support/schemas/status.ts'
-import type { DevReplicaApi, LossOutcome } from './api.ts'
 import type { Components } from './components.ts'
 
 const READ_WITHIN_MS = 2000
@@ -23,25 +21,30 @@ const READ_WITHIN_MS = 2000
 /** What each member holds of a key. One that does not answer, or is bootstrapping, has no entry. */
 type Holdings = ReadonlyMap<string, KeyState | null>
 
-export class DevReplica implements DevReplicaApi {
-  readonly #components: () => Components
-  readonly #clock: Clock
+export type LossOutcome =
+  | { readonly type: 'lost'; readonly versions: readonly string[] }
+  | { readonly type: 'no-copy' }
+  | { readonly type: 'refused'; readonly reason: string }
 
-  constructor(components: () => Components, clock: Clock) {
+/** The node must be ready. */
+export class DevReplica {
+  readonly #components: () => Components
+
+  constructor(components: () => Components) {
     this.#components = components
-    this.#clock = clock
   }
 
+  /** Asks no other node, and repairs nothing. */
   async show(bucket: string, key: string): Promise<ReplicaCopy> {
-    const { storage, indexes, clusterView, repairScheduler } = this.#components()
+    const { options, storage, indexes, clusterView, antiEntropy } = this.#components()
     const name = this.#nameOf(bucket, key)
     const { partition } = name
-    await buildTree(indexes, partition, new TimeSlicer(this.#clock))
+    await buildTree(indexes, partition, new TimeSlicer(options.clock))
     const tree = indexes.tree(partition)
     const entry = storage.memtable.peek(partition, name.bucket, key)
     const clockHash = new WordHash()
     storage.clockOf(partition).hashInto(clockHash)
-    const walk = repairScheduler.treeWalks.get(partition)
+    const walk = antiEntropy.treeWalks.get(partition)
     return {
       node: clusterView().self,
       versions: dotsOf(entry && decodeRecord(entry.bytes)),
@@ -53,8 +56,9 @@ export class DevReplica implements DevReplicaApi {
     }
   }
 
+  /** Removes the key's record from this node, and leaves no tombstone. */
   async lose(bucket: string, key: string): Promise<LossOutcome> {
-    const { storage, replica, clusterView, repairScheduler } = this.#components()
+    const { storage, replica, clusterView, antiEntropy } = this.#components()
     const name = this.#nameOf(bucket, key)
     const { ring, self, settingsOf } = clusterView()
     const primaries = ring.quorumsOf(name.partition).readers
@@ -75,7 +79,7 @@ export class DevReplica implements DevReplicaApi {
       return { type: 'refused', reason: 'the key has a tombstone or an expiry; choose a value without either' }
 
     replica.maintenance.remove(name.partition, entry)
-    repairScheduler.treeWalks.delete(name.partition)
+    antiEntropy.treeWalks.delete(name.partition)
     // Concurrent requests to all primaries could each pass the checks, and lose every copy. So read the others again:
     // at least the last primary to do so finds a copy missing, and restores its own.
     const others = primaries.filter((member) => member !== self)
@@ -108,9 +112,9 @@ export class DevReplica implements DevReplicaApi {
 
   /** Unlike a client's read, this repairs nothing. */
   async #read(members: readonly string[], name: KeyName, from: 'records' | 'hints'): Promise<Holdings> {
-    const { replicas } = this.#components()
+    const { options, replicas } = this.#components()
     const question = { name, fallback: from === 'hints', expect: null }
-    const deadlineAt = this.#clock.monotonic() + READ_WITHIN_MS
+    const deadlineAt = options.clock.monotonic() + READ_WITHIN_MS
     const holdings = new Map<string, KeyState | null>()
     const ask = (member: string): Promise<void> =>
       new Promise((resolve) => {

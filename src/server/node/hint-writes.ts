@@ -11,15 +11,12 @@ import type { KeyState } from '../../core/causality/key-state.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import { NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { type KeyName, replicationOf } from '../../core/ring/partition.ts'
-import type { Clock } from '../../support/ports/clock.ts'
 import { deliverToPrimaries } from '../../dynamo/repair/partition-handoff.ts'
 import type { Hint } from '../../dynamo/storage/hint-store.ts'
 import { tryToStore } from '../../dynamo/storage/storage.ts'
 import type { ControlPlane } from './control-plane.ts'
-import type { StorageLayer } from './storage-layer.ts'
 
-export interface HintWriteDeps extends StorageLayer, ControlPlane {
-  readonly clock: Clock
+interface HintWriteDeps extends ControlPlane {
   readonly replicas: Replicas
 }
 
@@ -37,7 +34,7 @@ export function keepHint(
 
 /** See `HintTrimmingDeps.read`. */
 export function readForHint(
-  { clock, replicas }: HintWriteDeps,
+  { options, replicas }: HintWriteDeps,
   member: string,
   { partition, bucket, key }: KeyName,
   { digest, budgetMs }: { readonly digest: string; readonly budgetMs: number },
@@ -45,7 +42,7 @@ export function readForHint(
   const name = { partition, bucket, key }
   const payload = { name, fallback: false, expect: { keyState: null, digest }, mustInclude: null }
   return new Promise((resolve) => {
-    replicas.read(member, payload, clock.monotonic() + budgetMs, (answer) =>
+    replicas.read(member, payload, options.clock.monotonic() + budgetMs, (answer) =>
       resolve(answer.type === 'answered' && !answer.bootstrapping ? answer.keyState : null),
     )
   })
@@ -53,7 +50,7 @@ export function readForHint(
 
 /** Resolves to true if the hint can be removed. */
 export function sendHint(deps: HintWriteDeps, hint: Hint, budgetMs: number): Promise<boolean> {
-  const { clusterView, clock, buckets, replicas } = deps
+  const { clusterView, options, buckets, replicas } = deps
   const { partition, bucket, key, keyState, mergedAway } = hint
   const { settings, version, isDeleted } = clusterView().settingsOf(bucket)
   if (buckets.leftBehind.has(bucket)) return Promise.resolve(false)
@@ -68,7 +65,7 @@ export function sendHint(deps: HintWriteDeps, hint: Hint, budgetMs: number): Pro
     const { promise, resolve } = Promise.withResolvers<boolean>()
     replicas.write(primary, null, {
       payload: write,
-      deadlineAt: clock.monotonic() + budgetMs,
+      deadlineAt: options.clock.monotonic() + budgetMs,
       done: ({ type }) => resolve(type === 'written'),
     })
     return promise

@@ -7,16 +7,13 @@
 import { bucketNameOf, storedNameOf } from '../../core/bucket-generation.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { bucketSize } from './status/bucket-size.ts'
-import type { StorageLayer } from './storage-layer.ts'
-
-type Deps = StorageLayer & ControlPlane
 
 /**
  * Runs a change of a bucket. If the change creates or empties the bucket, the linked members learn before this resolves
  * that the open losses do not affect it.
  */
 export function changeBucket<Outcome extends { readonly type: string }>(
-  deps: Deps,
+  deps: ControlPlane,
   bucket: string,
   change: () => Promise<Outcome>,
 ): Promise<Outcome> {
@@ -24,7 +21,7 @@ export function changeBucket<Outcome extends { readonly type: string }>(
 }
 
 async function changeAfterLoss<Outcome extends { readonly type: string }>(
-  deps: Deps,
+  deps: ControlPlane,
   bucket: string,
   change: () => Promise<Outcome>,
 ): Promise<Outcome> {
@@ -45,7 +42,7 @@ async function changeAfterLoss<Outcome extends { readonly type: string }>(
 }
 
 /** Creates a bucket with its first write, if its mode is reserved. */
-export function claimBucket({ buckets, losses, lossGossip }: Deps, stored: string): void {
+export function claimBucket({ buckets, losses, lossGossip }: ControlPlane, stored: string): void {
   const isNewer = losses.open.length > 0 && buckets.reserved.has(bucketNameOf(stored))
   if (isNewer && !buckets.holdsKeys(bucketNameOf(stored))) {
     losses.noteNewerBucket(losses.open, stored)

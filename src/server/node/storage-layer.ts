@@ -20,6 +20,8 @@ import { rereadQuarantined } from './reread.ts'
 import { VALUE_FORMATS } from './value-formats.ts'
 
 export interface StorageLayer {
+  readonly options: NodeOptions
+  readonly lifecycle: LifecycleState
   readonly storage: Storage
   /** The identity under which peers know the storage. */
   readonly identity: string
@@ -43,16 +45,10 @@ export interface StorageLayer {
 }
 
 export async function openStorageLayer(options: NodeOptions, lifecycle: LifecycleState): Promise<StorageLayer> {
-  const { clock, random, logger, disk, limits, timings, processMemory, collectGarbage, allowGarbage } = options
+  const { clock, random, logger, limits, timings } = options
   const startedAt = clock.monotonic()
   const storage = await Storage.open({
-    disk,
-    clock,
-    random,
-    logger,
-    processMemory,
-    collectGarbage,
-    allowGarbage,
+    ...options,
     copiedCatalogNames: COPIED_CATALOG_NAMES,
     onDamage: (damage) => decideOnDamage(damage, options),
     ...limits,
@@ -103,6 +99,8 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
   await rereadQuarantined({ storage, losses, bootstrap }, options)
   const writes = new WritesInProgress()
   return {
+    options,
+    lifecycle,
     storage,
     identity,
     recoveredLsn,

@@ -9,7 +9,7 @@ import { bucketNameOf } from '../../core/bucket-generation.ts'
 import type { Step } from '../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
 import { ELEMENT_BYTES_MAX } from '../../extensions/data-types/model/collection.ts'
-import type { NodeApi } from '../node/api.ts'
+import type { NodeApi } from '../node/node.ts'
 import {
   BUCKET_BYTES_MAX,
   IDEMPOTENCY_KEY_MAX,

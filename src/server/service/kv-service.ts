@@ -6,7 +6,7 @@
 
 import type { Method } from '../../dynamo/coordinator/calls.ts'
 import { type Receiver, receiverAt, withItem } from '../../core/receiver.ts'
-import type { NodeApi } from '../node/api.ts'
+import type { NodeApi } from '../node/node.ts'
 import { AccessControl } from './access-control.ts'
 import type { Admission } from './admission.ts'
 import { checkNames, checkReady } from './checks.ts'

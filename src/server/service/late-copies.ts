@@ -6,7 +6,7 @@
 // earlier result if the key still has it, and is never applied.
 
 import { RESULT_WINDOW_MS } from '../../extensions/atomic/model/result-window.ts'
-import type { NodeApi } from '../node/api.ts'
+import type { NodeApi } from '../node/node.ts'
 
 interface Write {
   readonly bucket: string

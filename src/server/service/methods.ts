@@ -28,7 +28,7 @@ import { asWritten } from '../../core/causality/touch.ts'
 import { parseFence } from '../../core/fence.ts'
 import { HANDED_DOWN_ROWS, type OperationName, type OptionValues } from '../../support/key-options.ts'
 import { readNarrowed } from '../../support/narrowed-context.ts'
-import type { NodeApi } from '../node/api.ts'
+import type { NodeApi } from '../node/node.ts'
 import type { AccessControl } from './access-control.ts'
 import {
   applyDeadline,

@@ -37,7 +37,8 @@ import type { Step } from '../../extensions/key-commands/model/steps.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content } from '../../core/causality/version.ts'
 import type { HandedDownName } from '../../support/key-options.ts'
-import type { FirstWriteOutcome, NewBucketMode, NodeApi } from '../node/api.ts'
+import type { FirstWriteOutcome, NewBucketMode } from '../node/api.ts'
+import type { NodeApi } from '../node/node.ts'
 
 /** The authenticated sender of a request. */
 export interface Principal {

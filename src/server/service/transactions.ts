@@ -10,7 +10,7 @@ import type {
   TransactOutcome,
 } from '../../extensions/atomic/model/operations.ts'
 import { isReading } from '../../extensions/key-commands/model/steps.ts'
-import type { NodeApi } from '../node/api.ts'
+import type { NodeApi } from '../node/node.ts'
 import type { AccessControl } from './access-control.ts'
 import { checkKey, checkNames, checkReady } from './checks.ts'
 import { withValidExpiry } from './late-copies.ts'

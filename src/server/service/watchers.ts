@@ -5,7 +5,7 @@
 
 import type { GetOutcome, WrongBucketMode } from '../../dynamo/coordinator/operations.ts'
 import { asWritten } from '../../core/causality/touch.ts'
-import type { NodeApi } from '../node/api.ts'
+import type { NodeApi } from '../node/node.ts'
 import { checkNames, checkPrefix, checkRange, checkReady } from './checks.ts'
 import { countChanges, countRequest } from './costs.ts'
 import {

@@ -5,7 +5,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure } from '../../../dynamo/coordinator/operations.ts'
 import { formatDot } from '../../../core/causality/dot.ts'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import type {
   DeleteResult,
   FoundResult,

@@ -2,7 +2,7 @@
 // Under overload most requests are refused, so that response is prepared once and bypasses fastify's error handling.
 
 import type { FastifyReply } from 'fastify'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import { type EventLoop, OVERLOADED } from '../../service/admission.ts'
 import { refusalOfRejected } from '../errors/failures.ts'
 import { PROBLEM_TYPE, problemBody, PROBLEMS } from '../errors/problems.ts'

@@ -2,7 +2,7 @@
 // would then believe that its value has more copies than it does.
 
 import type { FastifyRequest } from 'fastify'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import { checkNames } from '../../service/checks.ts'
 import { adviceOnN, letters } from '../errors/misspellings.ts'
 import { Refusal } from '../errors/problems.ts'

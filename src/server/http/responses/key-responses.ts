@@ -5,7 +5,7 @@ import type { Failure, Incremented, RenewOutcome } from '../../../dynamo/coordin
 import { type Dot, formatDot } from '../../../core/causality/dot.ts'
 import type { Version } from '../../../core/causality/version.ts'
 import { jsonInteger } from '../../../extensions/data-types/model/counter.ts'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import type {
   DeletedResult,
   FoundResult,

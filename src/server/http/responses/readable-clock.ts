@@ -5,7 +5,7 @@ import { ClockText } from '../../../core/causality/clock-text.ts'
 import { openContext } from '../../../core/causality/context-token.ts'
 import { formatDot, parseDot } from '../../../core/causality/dot.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import type { KeyParams } from '../requests/key-target.ts'
 import { CLOCK_BYTES_MAX } from '../limits.ts'
 

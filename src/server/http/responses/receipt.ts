@@ -2,7 +2,7 @@
 // members may only be appended.
 
 import type { ExplainEntry, Failure, Receipt } from '../../../dynamo/coordinator/operations.ts'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import type { KeyParams } from '../requests/key-target.ts'
 import { EXPLAIN_BYTES_MAX } from '../limits.ts'
 import { sfList, sfParameterized, sfString } from '../structured-fields.ts'

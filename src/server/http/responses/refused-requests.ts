@@ -1,7 +1,7 @@
 // Requests that fail before they reach the coordinator: the problems for fastify's own errors, and the receipt of a
 // refused request on a key. Such a receipt reports that no replica was asked.
 
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import { areNames, type KeyParams } from '../requests/key-target.ts'
 import type { Problem, ProblemCode } from '../errors/problems.ts'
 import { formatReceipt } from './receipt.ts'

@@ -3,7 +3,7 @@
 
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import { CALLERS_REPORTED_MAX } from '../../../support/telemetry/callers.ts'
 import { CallersJson } from '../../../support/schemas/callers.ts'
 import { CompactionJson } from '../../../support/schemas/compaction.ts'

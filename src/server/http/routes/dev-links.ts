@@ -1,7 +1,8 @@
 // /v1/dev/links (dev mode only): injects faults into the peer links of all members, and shows their effect.
 
 import type { FastifyInstance } from 'fastify'
-import type { DevLinks, NodeApi } from '../../node/api.ts'
+import type { DevLinks } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import { LinksJson, type Links } from '../../../support/schemas/status.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { jsonRoutes } from './json-routes.ts'

@@ -6,7 +6,7 @@
 
 import type { FastifyInstance } from 'fastify'
 import { type Static, Type } from 'typebox'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import { optional, text, flag, integer, only } from '../../../support/schemas/parts.ts'
 import { checkNames } from '../../service/checks.ts'
 import { jsonDoc } from '../openapi/docs.ts'

@@ -2,7 +2,8 @@
 
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
-import type { DevRepair, DevRepairSwitches, NodeApi } from '../../node/api.ts'
+import type { DevRepair, DevRepairSwitches } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import { flag, only, optional, texts } from '../../../support/schemas/parts.ts'
 import { DevRepairJson } from '../../../support/schemas/status.ts'
 import { jsonDoc } from '../openapi/docs.ts'

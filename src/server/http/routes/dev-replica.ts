@@ -7,7 +7,8 @@ import { ClockText } from '../../../core/causality/clock-text.ts'
 import { parseDot } from '../../../core/causality/dot.ts'
 import { text, texts } from '../../../support/schemas/parts.ts'
 import { ReplicaCopyJson } from '../../../support/schemas/status.ts'
-import type { DevReplicaApi, NodeApi } from '../../node/api.ts'
+import type { DevReplica } from '../../node/dev-replica.ts'
+import type { NodeApi } from '../../node/node.ts'
 import { checkNames } from '../../service/checks.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { notReady, throwIfRejected } from '../errors/failures.ts'
@@ -30,7 +31,7 @@ export function replicaPath(bucket: string, key: string): string {
   return `${PATH}/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
 }
 
-export function devReplicaRoutes(app: FastifyInstance, node: NodeApi, replica: DevReplicaApi): void {
+export function devReplicaRoutes(app: FastifyInstance, node: NodeApi, replica: DevReplica): void {
   const validate = (bucket: string, key: string): void => {
     throwIfRejected(checkNames(bucket, key))
     const readiness = node.readiness()

@@ -3,7 +3,7 @@
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify'
 import { noteForAudit } from '../audit.ts'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type {
   DeleteRequest,

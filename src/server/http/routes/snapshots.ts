@@ -3,7 +3,7 @@
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import { only, type Shape, text } from '../../../support/schemas/parts.ts'
-import type { NodeApi } from '../../node/api.ts'
+import type { NodeApi } from '../../node/node.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { SNAPSHOT_BUCKETS_MAX } from '../../service/limits.ts'
 import { jsonDoc } from '../openapi/docs.ts'

@@ -14,14 +14,12 @@ import { DETAIL_BYTES_MAX } from '../../../support/protocol/fields.ts'
 import type { ReplyOf, RequestOf } from '../../../support/protocol/messages.ts'
 import type { CompactionStep } from '../../../support/schemas/compaction.ts'
 import type { RepairLayer } from '../repair-layer.ts'
-import { HiddenValues, type HiddenValuesDeps } from './hidden-values.ts'
+import { HiddenValues } from './hidden-values.ts'
 
 /** Peer messages name a step by its place in this list. */
 export const COMPACTION_STEPS: readonly CompactionStep[] = ['writes', 'hints', 'sync', 'records', 'files']
 
 export type Report = ReplyOf['compaction']
-
-export interface MemberCompactionDeps extends HiddenValuesDeps, RepairLayer {}
 
 interface Run extends Findings {
   /** The wall time and the members when the first step began. */
@@ -45,7 +43,7 @@ const LISTED_BUCKETS_MAX = 100
 const MEMBERS_CHANGED = 'has seen the members change during the compaction'
 
 export class MemberCompaction {
-  readonly #deps: MemberCompactionDeps
+  readonly #deps: RepairLayer
   /** By id, the least recently advanced first. */
   readonly #runs = new Map<string, Run>()
   /** One step runs at a time, whichever run it belongs to. */
@@ -58,7 +56,7 @@ export class MemberCompaction {
     files: (run) => this.#rewriteFiles(run),
   }
 
-  constructor(deps: MemberCompactionDeps) {
+  constructor(deps: RepairLayer) {
     this.#deps = deps
   }
 

@@ -8,15 +8,12 @@
 import type { AbsenceReply, AbsenceRequest } from '../../../support/protocol/removal-messages.ts'
 import type { AntiEntropy } from '../../../dynamo/repair/anti-entropy.ts'
 import type { ControlPlane } from '../control-plane.ts'
-import type { NodeOptions } from '../options.ts'
 import { roomOf, sizesByFactor } from '../status/room.ts'
-import type { StorageLayer } from '../storage-layer.ts'
 
 /** The age of something that has never happened. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER
 
-interface AbsencesDeps extends StorageLayer, ControlPlane {
-  readonly options: NodeOptions
+interface AbsencesDeps extends ControlPlane {
   readonly antiEntropy: AntiEntropy
   /** Starts a round of anti-entropy. */
   readonly syncSoon: () => void

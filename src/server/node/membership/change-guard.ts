@@ -20,7 +20,6 @@ import {
   unknownIn,
   withSetOff,
 } from '../../../core/removal/prediction.ts'
-import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'
 import { pollRoom, unsyncedWithout } from './survivor-sync.ts'
 import { exchangeMemberTables } from './table-exchange.ts'
@@ -43,7 +42,6 @@ export interface GuardHooks {
  */
 export async function guardedChange(
   components: Components,
-  options: NodeOptions,
   table: MemberTable,
   changes: readonly Change[],
   isMade: boolean,
@@ -53,7 +51,7 @@ export async function guardedChange(
     propose = ({ apply }) => components.membership.update((current) => apply(current)),
   }: GuardHooks = {},
 ): Promise<MembersOutcome | null> {
-  const { membership, intents, raisedQuorums, removedMembers, links, reachability } = components
+  const { options, membership, intents, raisedQuorums, removedMembers, links, reachability } = components
   const unknown = unknownIn(table, changes)
   if (unknown !== null) return { type: 'unknown-member', name: unknown }
   const invalid = changes.find((change) => !isChange(change))
@@ -72,11 +70,11 @@ export async function guardedChange(
   const isRepeated = gone.every((name) => table.transitions.removed.has(name)) && !table.transitions.hasWaitingRemoval
   const waitsForSync = isMade && !isRepeated && isGuarded(requested, pending, isForced)
   const waitMs = waitsForSync ? options.timings.repairBudgetMs : 0
-  const unsynced = gone.length > 0 ? await unsyncedWithout(components, options, gone, waitMs) : []
+  const unsynced = gone.length > 0 ? await unsyncedWithout(components, gone, waitMs) : []
   const [conditions, { buckets, hasLowerW }, replies] = await Promise.all([
-    pollConditions(components, options, table),
+    pollConditions(components, table),
     raisedQuorums.settingsToCount(links.members),
-    ifNoRoom && pollRoom(components, options, gone),
+    ifNoRoom && pollRoom(components, gone),
   ])
   const up = table.names.filter((name) => conditions.get(name) !== 'away' || reachability.from(name) === 'others')
   for (const name of table.names) if (others.has(subjectOf(name))) conditions.set(name, 'removed')
@@ -112,7 +110,7 @@ export async function guardedChange(
   // A replaced member may return at any moment, and only the nodes that know of the request notice that. So tell them
   // now. Then withdraw the announcement, or other requests would count a member that has returned as being removed.
   if (pending.length > 0 || requested.some(({ replacement }) => replacement !== undefined)) {
-    await exchangeMemberTables(components, options)
+    await exchangeMemberTables(components)
     await withdraw()
   }
   return accepted(plan, waitsOf(components).map(textOf))
@@ -157,10 +155,10 @@ function isMissingFrom(table: MemberTable | null, { name, replacement }: MemberR
 }
 
 export async function pollConditions(
-  { links, identity, bootstrap, resync }: Components,
-  { name: self, timings }: NodeOptions,
+  { links, identity, bootstrap, resync, options }: Components,
   table: MemberTable,
 ): Promise<Map<string, MemberCondition>> {
+  const { name: self, timings } = options
   const own = { storage: identity, bootstrapping: bootstrap.isWholeStorage, resyncing: resync.isActive }
   const conditionOf = async (member: string): Promise<MemberCondition> => {
     if (member !== self && !links.reachable(member)) return 'away'

@@ -7,17 +7,14 @@ import { isHeard } from '../../../core/membership/proposals.ts'
 import { dueRemovals, pendingRemovals } from '../../../core/removal/replacements.ts'
 import { guardedChange } from './change-guard.ts'
 import type { Components } from '../components.ts'
-import type { NodeOptions } from '../options.ts'
 import type { Decision } from '../../../core/removal/decision.ts'
 
 export class ChangeReview {
   readonly #parts: Components
-  readonly #options: NodeOptions
   #removalsRefusedAt = -Infinity
 
-  constructor(parts: Components, options: NodeOptions) {
+  constructor(parts: Components) {
     this.#parts = parts
-    this.#options = options
   }
 
   async pass(): Promise<void> {
@@ -39,21 +36,21 @@ export class ChangeReview {
       if (this.#isPausingSince(held.refusedAt(change.name)) && pendingRemovals(table).length > 0) continue
       const propose = async ({ apply }: Decision): Promise<void> =>
         held.take(change.name)?.propose({ digest: table.digest, apply })
-      const outcome = await guardedChange(this.#parts, this.#options, table, [change], true, { propose })
-      if (outcome?.type === 'quorum-at-risk') held.noteRefusal(change.name, this.#options.clock.monotonic())
+      const outcome = await guardedChange(this.#parts, table, [change], true, { propose })
+      if (outcome?.type === 'quorum-at-risk') held.noteRefusal(change.name, this.#parts.options.clock.monotonic())
     }
   }
 
   async #reviewDueRemovals(): Promise<void> {
     const { table } = this.#parts.membership
     if (!table || table.transitions.step === 'committed' || dueRemovals(table).length === 0) return
-    if (!isHeard(table, this.#options.name) || this.#isPausingSince(this.#removalsRefusedAt)) return
-    const outcome = await guardedChange(this.#parts, this.#options, table, [], true)
-    if (outcome?.type === 'quorum-at-risk') this.#removalsRefusedAt = this.#options.clock.monotonic()
+    if (!isHeard(table, this.#parts.options.name) || this.#isPausingSince(this.#removalsRefusedAt)) return
+    const outcome = await guardedChange(this.#parts, table, [], true)
+    if (outcome?.type === 'quorum-at-risk') this.#removalsRefusedAt = this.#parts.options.clock.monotonic()
   }
 
   #isPausingSince(refusedAt: number): boolean {
-    const { clock, timings } = this.#options
+    const { clock, timings } = this.#parts.options
     return clock.monotonic() - refusedAt < timings.repairBudgetMs
   }
 }

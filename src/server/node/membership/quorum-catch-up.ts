@@ -4,23 +4,20 @@
 // their copies.
 
 import type { Components } from '../components.ts'
-import type { NodeOptions } from '../options.ts'
 import { haveAllSynced, pollAbsence } from './survivor-sync.ts'
 
 export class QuorumCatchUp {
   readonly #parts: Components
-  readonly #options: NodeOptions
   /** When all members were known to have the higher `w`. It holds only while `#subject` stays the same. */
   #told: { readonly at: number; readonly subject: string } | null = null
 
-  constructor(parts: Components, options: NodeOptions) {
+  constructor(parts: Components) {
     this.#parts = parts
-    this.#options = options
   }
 
   async pass(): Promise<void> {
     const { membership, links, buckets, raisedQuorums } = this.#parts
-    const { name: self, clock } = this.#options
+    const { name: self, clock } = this.#parts.options
     await raisedQuorums.learnFromUnheard(links.members.filter((member) => links.reachable(member)))
     const { table } = membership
     if (raisedQuorums.lower.length === 0 || table?.transitions.step !== 'committed') return
@@ -34,7 +31,7 @@ export class QuorumCatchUp {
       this.#told = { at: clock.monotonic(), subject }
     }
     const withinMs = clock.monotonic() - this.#told.at
-    const replies = await pollAbsence(this.#parts, this.#options, [], true)
+    const replies = await pollAbsence(this.#parts, [], true)
     if (this.#subject === subject && haveAllSynced(table.names, replies, withinMs)) raisedQuorums.forgetAll()
   }
 

@@ -1,22 +1,19 @@
 // The countdowns and obstacles of `--remove-after`, as the member that carries it out has last announced them. Every
 // member keeps them, with or without that setting, so that each shows and logs the same.
 
-import type { PeerLinks } from '../../../dynamo/link/links.ts'
 import type { Removal } from '../../../support/schemas/status.ts'
-import type { NodeOptions } from '../options.ts'
+import type { ControlPlane } from '../control-plane.ts'
 
 /** A notice lasts for this many failure timeouts, because each poll before the next notice may take one. */
 const VALID_TIMEOUTS = 5
 
 export class RemovalNotices {
-  readonly #options: NodeOptions
-  readonly #links: PeerLinks
+  readonly #parts: ControlPlane
   readonly #listeners: ((host: string, text: string) => void)[] = []
   #last: { readonly from: string; readonly at: number; readonly removals: readonly Removal[] } | null = null
 
-  constructor(options: NodeOptions, links: PeerLinks) {
-    this.#options = options
-    this.#links = links
+  constructor(parts: ControlPlane) {
+    this.#parts = parts
   }
 
   /** Calls back when a countdown begins, meets another obstacle or ends in a removal. */
@@ -32,26 +29,26 @@ export class RemovalNotices {
   get current(): readonly Removal[] {
     const last = this.#last
     if (last === null || !this.#isValid(last)) return []
-    const ageMs = this.#options.clock.monotonic() - last.at
+    const ageMs = this.#parts.options.clock.monotonic() - last.at
     return last.removals.map((one) => ({ ...one, remainingMs: Math.max(0, Math.round(one.remainingMs - ageMs)) }))
   }
 
   receive(from: string, removals: readonly Removal[]): void {
     if (this.outranks(from)) return
     const before = this.current
-    this.#last = { from, at: this.#options.clock.monotonic(), removals }
+    this.#last = { from, at: this.#parts.options.clock.monotonic(), removals }
     for (const removal of removals) {
       const { host, members, state, obstacle } = removal
       if (before.some((old) => old.host === host && old.state === state && old.obstacle === obstacle)) continue
-      this.#options.logger.warn({ members, by: from }, textOf(removal))
+      this.#parts.options.logger.warn({ members, by: from }, textOf(removal))
       for (const listener of this.#listeners) listener(host, textOf(removal))
     }
   }
 
   #isValid({ from, at }: { readonly from: string; readonly at: number }): boolean {
-    const { name, clock, timings } = this.#options
+    const { name, clock, timings } = this.#parts.options
     const isRecent = clock.monotonic() - at < VALID_TIMEOUTS * timings.failureTimeoutMs
-    return isRecent && (from === name || this.#links.reachable(from))
+    return isRecent && (from === name || this.#parts.links.reachable(from))
   }
 }
 

@@ -16,7 +16,7 @@ import type {
   TouchOutcome,
 } from '../../../../src/dynamo/coordinator/operations.ts'
 import { invariant } from '../../../../src/errors.ts'
-import type { NodeApi } from '../../../../src/server/node/api.ts'
+import type { NodeApi } from '../../../../src/server/node/node.ts'
 import type { NodeOptions } from '../../../../src/server/node/options.ts'
 import {
   type Host,

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { invariant } from '../../../../../src/errors.ts'
-import type { DevReplicaApi, LossOutcome } from '../../../../../src/server/node/api.ts'
+import type { DevReplica, LossOutcome } from '../../../../../src/server/node/dev-replica.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import type { ReplicaCopy } from '../../../../../src/support/schemas/status.ts'
 import { BUCKET, configure, KEY, nodeOf, Scenario, type ScenarioOptions } from '../scenario.ts'
@@ -26,7 +26,7 @@ function pass(s: Scenario, ms: number): Promise<void> {
   return s.until(() => s.cluster.time.now >= end)
 }
 
-function replicaOf(host: Host): DevReplicaApi {
+function replicaOf(host: Host): DevReplica {
   const { devReplica } = nodeOf(host)
   invariant(devReplica !== null, 'the node runs in dev mode')
   return devReplica

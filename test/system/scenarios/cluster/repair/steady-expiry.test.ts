@@ -68,7 +68,7 @@ test.each([
     const isRestored = await loseKeyAt(scenario, host)
     await churn(scenario, seconds)
     expect(isRestored()).toBe(true)
-    expect([...componentsOf(host).repairScheduler.treeWalks.values()]).toMatchObject([{ repaired: 1 }])
+    expect([...componentsOf(host).antiEntropy.treeWalks.values()]).toMatchObject([{ repaired: 1 }])
   }
 })
 
