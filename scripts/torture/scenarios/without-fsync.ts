@@ -24,7 +24,7 @@ export const WITHOUT_FSYNC: Mutant = {
     },
     {
       file: FILE,
-      find: '        if (this.#isLog && SYNCED_WRITES === 0) await this.#watchdog.timed(this.#handle.datasync())\n',
+      find: '        if (this.#isLog && SYNCED_WRITES === 0) await this.#deps.watchdog.timed(this.#handle.datasync())\n',
       replace: '',
     },
   ],

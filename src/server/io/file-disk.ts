@@ -269,10 +269,7 @@ interface FileDeps {
 }
 
 class RealFile implements DiskFile {
-  readonly #watchdog: DiskWatchdog
-  readonly #guard: DirectoryGuard
-  readonly #own: OwnFile
-  readonly #onAppend: () => void
+  readonly #deps: FileDeps
   readonly #handle: FileHandle
   readonly #isLog: boolean
   #preallocates: boolean
@@ -289,10 +286,7 @@ class RealFile implements DiskFile {
   #broken: Error | null = null
 
   constructor(handle: FileHandle, size: number, isLog: boolean, deps: FileDeps) {
-    this.#watchdog = deps.watchdog
-    this.#guard = deps.guard
-    this.#own = deps.own
-    this.#onAppend = deps.onAppend
+    this.#deps = deps
     this.#handle = handle
     this.#size = size
     this.#writtenBytes = size
@@ -306,7 +300,7 @@ class RealFile implements DiskFile {
   }
 
   append(chunks: readonly Uint8Array[]): Promise<void> {
-    this.#onAppend()
+    this.#deps.onAppend()
     const position = this.#size
     let length = 0
     for (const chunk of chunks) length += chunk.length
@@ -320,17 +314,17 @@ class RealFile implements DiskFile {
         const mayPreallocate = this.#preallocates && position > 0 && length <= PREALLOCATING_BYTES_MAX
         if (mayPreallocate && position + length > this.#end) await this.#writeWithSpace(gathered, position)
         else await this.#writeAll(gathered, position)
-        if (this.#isLog && SYNCED_WRITES === 0) await this.#watchdog.timed(this.#handle.datasync())
+        if (this.#isLog && SYNCED_WRITES === 0) await this.#deps.watchdog.timed(this.#handle.datasync())
         this.#writtenBytes = position + length
-        if (position === 0 && gathered[0]) this.#own.noteStart(gathered[0])
+        if (position === 0 && gathered[0]) this.#deps.own.noteStart(gathered[0])
       } catch (error) {
         this.#failures++
         this.#size = position
         await this.#undo(position)
-        await this.#guard.onWriteError(error)
+        await this.#deps.guard.onWriteError(error)
       }
       // A write that outlasts the lock's check may arrive after a new holder has read the log, so it must not count.
-      const writable = this.#isLog ? this.#guard.untilWritable() : null
+      const writable = this.#isLog ? this.#deps.guard.untilWritable() : null
       if (writable !== null) await writable
     })
   }
@@ -346,8 +340,8 @@ class RealFile implements DiskFile {
 
   /** Removes what a failed write has left. */
   async #cutBack(size: number): Promise<void> {
-    if (await this.#guard.hasRival()) throw new Error('another process has locked the data directory')
-    await this.#watchdog.timed(this.#handle.truncate(size))
+    if (await this.#deps.guard.hasRival()) throw new Error('another process has locked the data directory')
+    await this.#deps.watchdog.timed(this.#handle.truncate(size))
     this.#end = size
   }
 
@@ -358,20 +352,20 @@ class RealFile implements DiskFile {
     let filled = 0
     while (filled < buffer.length) {
       const bytesRead = await inReadSlot(() =>
-        this.#watchdog.timed(readInto(this.#handle.fd, buffer, filled, position + filled)),
+        this.#deps.watchdog.timed(readInto(this.#handle.fd, buffer, filled, position + filled)),
       )
       if (bytesRead === 0) break
       filled += bytesRead
     }
     const bytes = buffer.subarray(0, filled)
-    if (position === 0) this.#own.noteStart(bytes)
+    if (position === 0) this.#deps.own.noteStart(bytes)
     return bytes
   }
 
   sync(): Promise<void> {
     return this.#tail.then(() => {
       if (this.#broken !== null) throw this.#broken
-      return this.#watchdog.timed(this.#handle.datasync()).catch(this.#guard.onWriteError)
+      return this.#deps.watchdog.timed(this.#handle.datasync()).catch(this.#deps.guard.onWriteError)
     })
   }
 
@@ -379,7 +373,7 @@ class RealFile implements DiskFile {
     this.#size = Math.min(this.#size, size)
     this.#writtenBytes = 0
     return this.#next(async () => {
-      await this.#watchdog.timed(this.#handle.truncate(size))
+      await this.#deps.watchdog.timed(this.#handle.truncate(size))
       this.#end = size
     })
   }
@@ -387,25 +381,25 @@ class RealFile implements DiskFile {
   async close(): Promise<void> {
     await this.#tail
     try {
-      const hasSpaceAhead = this.#end > this.#size && this.#broken === null && this.#own.state === 'present'
-      if (hasSpaceAhead && !(await this.#guard.hasRival())) {
-        await this.#watchdog.timed(this.#handle.truncate(this.#size))
+      const hasSpaceAhead = this.#end > this.#size && this.#broken === null && this.#deps.own.state === 'present'
+      if (hasSpaceAhead && !(await this.#deps.guard.hasRival())) {
+        await this.#deps.watchdog.timed(this.#handle.truncate(this.#size))
         this.#end = this.#size
-        await this.#watchdog.timed(this.#handle.datasync())
+        await this.#deps.watchdog.timed(this.#handle.datasync())
       }
     } catch (error) {
-      await this.#guard.onWriteError(error)
+      await this.#deps.guard.onWriteError(error)
     } finally {
-      this.#own.noteSize(this.#end)
-      await this.#watchdog.timed(this.#handle.close())
+      this.#deps.own.noteSize(this.#end)
+      await this.#deps.watchdog.timed(this.#handle.close())
     }
   }
 
   #next(operation: () => Promise<void>): Promise<void> {
     const run = this.#tail.then(() => {
       if (this.#broken !== null) throw this.#broken
-      this.#own.noteSize(null)
-      return this.#guard.untilWritable()?.then(operation) ?? operation()
+      this.#deps.own.noteSize(null)
+      return this.#deps.guard.untilWritable()?.then(operation) ?? operation()
     })
     this.#tail = run.catch(() => {})
     return run
@@ -415,7 +409,7 @@ class RealFile implements DiskFile {
     let at = position
     let rest = chunks
     while (rest.length > 0) {
-      const bytesWritten = await this.#watchdog.timed(writeChunks(this.#handle.fd, rest, at))
+      const bytesWritten = await this.#deps.watchdog.timed(writeChunks(this.#handle.fd, rest, at))
       at += bytesWritten
       rest = dropBytes(rest, bytesWritten)
     }

@@ -5,17 +5,16 @@
 // thrown. An error that is a bug is also reported as one.
 
 import { codeOf, reportIfBug } from '../../errors.ts'
-import type { Clock } from '../../support/ports/clock.ts'
-import type { Random } from '../../support/ports/random.ts'
-import type { Logger } from '../../support/telemetry/log.ts'
+import type { NodeOptions } from './options.ts'
 
 /** The simulator fails a run that logs this. */
 export const BACKGROUND_FAILED = 'background work failed'
 
+type Ports = Pick<NodeOptions, 'clock' | 'random' | 'logger'>
+type Work = (signal: AbortSignal) => Promise<void> | void
+
 export class Background {
-  readonly #clock: Clock
-  readonly #random: Random
-  readonly #logger: Logger
+  readonly #ports: Ports
   readonly #abort = new AbortController()
   /** The number of running tasks. A counter is cheaper than a set of promises, and every write starts a task. */
   #running = 0
@@ -24,10 +23,8 @@ export class Background {
   /** Periodic tasks that were woken while running. They skip their next pause. */
   readonly #woken = new Set<string>()
 
-  constructor(deps: { clock: Clock; random: Random; logger: Logger }) {
-    this.#clock = deps.clock
-    this.#random = deps.random
-    this.#logger = deps.logger
+  constructor(ports: Ports) {
+    this.#ports = ports
   }
 
   get signal(): AbortSignal {
@@ -35,7 +32,7 @@ export class Background {
   }
 
   /** Repeats `work`, pausing `intervalMs` ± 20% between runs. `wake(name)` ends the pause early. */
-  every(name: string, intervalMs: number | (() => number), work: (signal: AbortSignal) => Promise<void>): void {
+  every(name: string, intervalMs: number | (() => number), work: Work): void {
     this.own(this.#loop(name, intervalMs, work))
   }
 
@@ -52,8 +49,8 @@ export class Background {
       reportIfBug(error)
       const fields = { error: String(error) }
       // A failed storage stops the node, and ends every task that was waiting for it.
-      if (codeOf(error) === 'storage-failed') this.#logger.warn(fields, 'background work was interrupted')
-      else this.#logger.error(fields, BACKGROUND_FAILED)
+      if (codeOf(error) === 'storage-failed') this.#ports.logger.warn(fields, 'background work was interrupted')
+      else this.#ports.logger.error(fields, BACKGROUND_FAILED)
       end()
     })
   }
@@ -78,21 +75,17 @@ export class Background {
     }
   }
 
-  async #loop(
-    name: string,
-    intervalMs: number | (() => number),
-    work: (signal: AbortSignal) => Promise<void>,
-  ): Promise<void> {
+  async #loop(name: string, intervalMs: number | (() => number), work: Work): Promise<void> {
     const { signal } = this.#abort
     while (!signal.aborted) {
       const pauseMs = typeof intervalMs === 'number' ? intervalMs : intervalMs()
-      await this.#pause(name, pauseMs * (0.8 + 0.4 * this.#random.next()))
+      await this.#pause(name, pauseMs * (0.8 + 0.4 * this.#ports.random.next()))
       if (signal.aborted) return
       try {
         await work(signal)
       } catch (error) {
         reportIfBug(error)
-        this.#logger.warn({ work: name, error: String(error) }, 'background work was interrupted')
+        this.#ports.logger.warn({ work: name, error: String(error) }, 'background work was interrupted')
       }
     }
   }
@@ -100,7 +93,7 @@ export class Background {
   async #pause(name: string, delayMs: number): Promise<void> {
     if (this.#woken.delete(name)) return
     const { promise, resolve } = Promise.withResolvers<void>()
-    const timer = this.#clock.after(delayMs, resolve)
+    const timer = this.#ports.clock.after(delayMs, resolve)
     this.#wakers.set(name, resolve)
     await promise
     timer.cancel()
