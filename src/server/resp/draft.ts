@@ -12,7 +12,7 @@ import {
   withTombstone,
 } from '../../extensions/key-commands/model/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
-import type { NodeApi } from '../node/api.ts'
+import type { NodeApi } from '../node/node.ts'
 import { POSSIBLY_LOST } from './failures.ts'
 import type { RespLimits } from './limits.ts'
 import { ValueTooLarge } from './reply.ts'
