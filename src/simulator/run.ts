@@ -12,7 +12,7 @@ import { checkBounds, NODE_PENDING_BYTES_MAX } from './checkers/replication/boun
 import { Client } from './clients/client.ts'
 import { describeError } from './reports/describe.ts'
 import { effectsIn } from './reports/effects.ts'
-import { Ending } from './ending.ts'
+import { judgeFinalState, recover } from './ending.ts'
 import { FaultInjector } from './faults/injector.ts'
 import { REMOVE_AFTER_MS } from './faults/member-faults.ts'
 import { Followers } from './followers/followers.ts'
@@ -179,7 +179,7 @@ class SeedRun {
     onWorld?.(this.#world)
     this.#observation = new Observation(this.#world)
     cluster.onServing.push((host) => this.#observation.attach(host))
-    this.#faults = new FaultInjector(this.#world, this.#observation.stability)
+    this.#faults = new FaultInjector(this.#world)
     this.#clients = plan.strategies.map((strategy, i) => new Client(this.#world, this.#observation, i, strategy))
   }
 
@@ -256,12 +256,11 @@ class SeedRun {
     followers?.quieten()
     endWatch()
     if (this.#isStopped) return
-    const ending = new Ending(this.#world, this.#observation, this.#faults)
-    await ending.recover()
+    await recover(this.#world, this.#observation, this.#faults)
     await followers?.judge()
     await afterwards?.(stage)
     if (afterwards) await followers?.judge()
-    if (!this.#isStopped) await ending.judge()
+    if (!this.#isStopped) await judgeFinalState(this.#world, this.#observation, this.#faults)
     if (!this.#isStopped) await followers?.finish(this.#clients)
     if (!this.#isStopped)
       await this.#world.cluster.time.runToCompletion(Promise.all(this.#clients.map((client) => client.retryExpired())))

@@ -3,24 +3,22 @@
 import { expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { DEFAULT_REPAIR_OPTIONS } from '../../src/server/node/options.ts'
-import { DiskFaultKinds } from '../../src/simulator/faults/disk-faults.ts'
+import { fill, slow } from '../../src/simulator/faults/disk-faults.ts'
 import { FaultContext } from '../../src/simulator/faults/fault-context.ts'
 import { Report } from '../../scripts/simulator/reports/report.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 import { planOf } from '../../src/simulator/plans/full-plan.ts'
 import { NO_DISK_FAULTS } from '../../src/simulator/machines/simulated-disk.ts'
 import { basePlanOf, type SeedPlan } from '../../src/simulator/plans/seed-plan.ts'
-import { Stability } from '../../src/simulator/evidence/stability.ts'
 import { Scene } from './checkers/scene.ts'
 
 test('the end of a slow-disk fault does not end an overlapping full-disk fault', async () => {
   const { world } = await Scene.open({ disks: true })
   const { cluster } = world
-  const context = new FaultContext(world, new Stability(() => cluster.time.now))
+  const context = new FaultContext(world)
   for (const host of cluster.hosts) host.serving = host.name === 'node-0'
   const { disk } = cluster.host('node-0')
-  const kinds = new DiskFaultKinds(context)
-  const faults = Promise.all([kinds.fill(1000), kinds.slow(100), kinds.fill(100)])
+  const faults = Promise.all([fill(context, 1000), slow(context, 100), fill(context, 100)])
   expect([...world.faults]).toEqual([
     ['full-disk', 1],
     ['slow-disk', 1],

@@ -13,49 +13,51 @@ const HOUR_MS = 3_600_000
  */
 const STEP_SIZES_MS = [1500, 10_000, HOUR_MS, HOUR_MS] as const
 
-export class ClockFaultKinds {
-  readonly #context: FaultContext
+/** One clock, by an amount around the clock bound. */
+export function jump(context: FaultContext, durationMs: number): Promise<void> {
+  return stepVictim(context, 'clock-jump', durationMs, () => context.random.integer(100, 3000))
+}
 
-  constructor(context: FaultContext) {
-    this.#context = context
-  }
+export function stepOne(context: FaultContext, durationMs: number): Promise<void> {
+  return stepVictim(context, 'clock-step', durationMs, () => context.random.pick(STEP_SIZES_MS))
+}
 
-  /** One clock, by an amount around the clock bound. */
-  jump(durationMs: number): Promise<void> {
-    return this.#stepOne('clock-jump', durationMs, () => this.#context.random.integer(100, 3000))
-  }
+/** All clocks together, so that no node can tell from its peers that the time is wrong. */
+export function stepAll(context: FaultContext, durationMs: number): Promise<void> {
+  const { world, random, stability } = context
+  const byMs = random.pick([-1, 1]) * random.pick(STEP_SIZES_MS)
+  context.note('all-clocks-step', `by ${byMs} for ${durationMs.toFixed(0)}`)
+  for (const { name } of world.cluster.hosts) stability.disturb(clockOf(name))
+  return stepFor(context, durationMs, byMs, (stepMs) => world.cluster.stepAllClocks(stepMs))
+}
 
-  stepOne(durationMs: number): Promise<void> {
-    return this.#stepOne('clock-step', durationMs, () => this.#context.random.pick(STEP_SIZES_MS))
-  }
+async function stepVictim(
+  context: FaultContext,
+  kind: FaultKind,
+  durationMs: number,
+  sizeMs: () => number,
+): Promise<void> {
+  const { random, stability } = context
+  const host = context.victim()
+  const process = host?.process
+  if (!host || !process) return
+  const byMs = random.pick([-1, 1]) * sizeMs()
+  context.note(kind, `${host.name} by ${byMs} for ${durationMs.toFixed(0)}`)
+  stability.disturb(clockOf(host.name))
+  await stepFor(context, durationMs, byMs, (stepMs) => process.clock.jump(stepMs))
+}
 
-  /** All clocks together, so that no node can tell from its peers that the time is wrong. */
-  stepAll(durationMs: number): Promise<void> {
-    const { world, random, stability } = this.#context
-    const byMs = random.pick([-1, 1]) * random.pick(STEP_SIZES_MS)
-    this.#context.note('all-clocks-step', `by ${byMs} for ${durationMs.toFixed(0)}`)
-    for (const { name } of world.cluster.hosts) stability.disturb(clockOf(name))
-    return this.#stepFor(durationMs, byMs, (stepMs) => world.cluster.stepAllClocks(stepMs))
-  }
-
-  async #stepOne(kind: FaultKind, durationMs: number, sizeMs: () => number): Promise<void> {
-    const { random, stability } = this.#context
-    const host = this.#context.victim()
-    const process = host?.process
-    if (!host || !process) return
-    const byMs = random.pick([-1, 1]) * sizeMs()
-    this.#context.note(kind, `${host.name} by ${byMs} for ${durationMs.toFixed(0)}`)
-    stability.disturb(clockOf(host.name))
-    await this.#stepFor(durationMs, byMs, (stepMs) => process.clock.jump(stepMs))
-  }
-
-  async #stepFor(durationMs: number, byMs: number, step: (byMs: number) => void): Promise<void> {
-    const { world, time, stability } = this.#context
-    world.clockStepsMs += Math.abs(byMs)
-    stability.begin(ALL_CLOCKS)
-    step(byMs)
-    await wait(time, durationMs)
-    step(-byMs)
-    stability.end(ALL_CLOCKS)
-  }
+async function stepFor(
+  context: FaultContext,
+  durationMs: number,
+  byMs: number,
+  step: (byMs: number) => void,
+): Promise<void> {
+  const { world, time, stability } = context
+  world.clockStepsMs += Math.abs(byMs)
+  stability.begin(ALL_CLOCKS)
+  step(byMs)
+  await wait(time, durationMs)
+  step(-byMs)
+  stability.end(ALL_CLOCKS)
 }

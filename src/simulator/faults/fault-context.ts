@@ -23,10 +23,10 @@ export class FaultContext {
   readonly operator: Operator
   count = 0
 
-  constructor(world: World, stability: Stability) {
+  constructor(world: World) {
     this.world = world
     this.time = world.cluster.time
-    this.stability = stability
+    this.stability = world.stability
     this.random = world.cluster.random.fork('faults')
     this.losses = new Losses(world)
     world.cluster.onEnd.push((host) => this.losses.processEnded(host))

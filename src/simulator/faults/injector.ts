@@ -3,26 +3,26 @@
 
 import { race } from '../../errors.ts'
 import type { FaultKind } from '../plans/seed-plan.ts'
-import { RECONNECT_MS, type Stability } from '../evidence/stability.ts'
+import { RECONNECT_MS } from '../evidence/stability.ts'
 import { wait } from '../machines/virtual-clock.ts'
 import type { World } from '../world.ts'
-import { BucketFaultKinds } from './bucket-faults.ts'
-import { ClockFaultKinds } from './clock-faults.ts'
+import * as buckets from './bucket-faults.ts'
+import * as clocks from './clock-faults.ts'
 import { DeletionFaultKind } from './deletion-fault.ts'
 import { DestructiveFaultKinds } from './destructive-faults.ts'
-import { DiskFaultKinds } from './disk-faults.ts'
-import { LoadFaultKinds } from './load-faults.ts'
+import * as disks from './disk-faults.ts'
+import * as load from './load-faults.ts'
 import type { Losses } from './losses.ts'
 import { FaultContext } from './fault-context.ts'
-import { MachineFaultKinds } from './machine-faults.ts'
-import { MemberFaultKinds } from './member-faults.ts'
+import * as machines from './machine-faults.ts'
+import * as members from './member-faults.ts'
 import { NetworkFaultKinds } from './network-faults.ts'
 import { bridge, isolate, oneWay, ring, split } from './network-shapes.ts'
 import type { Operator } from './operator.ts'
-import { ProcessFaultKinds } from './process-faults.ts'
-import { EvictionFaultKinds } from './eviction-faults.ts'
-import { CloneFaultKind } from './clone-fault.ts'
-import { ValueFaultKinds } from './value-faults.ts'
+import * as processes from './process-faults.ts'
+import * as eviction from './eviction-faults.ts'
+import { runClone } from './clone-fault.ts'
+import * as values from './value-faults.ts'
 
 /** Resolves when the fault has ended. A fault that is not possible right now returns at once and is not counted. */
 type Fault = (durationMs: number) => Promise<void>
@@ -51,11 +51,16 @@ const CALMING_MS_MAX = 2000
 export class FaultInjector {
   readonly deletions: DeletionFaultKind
   readonly network: NetworkFaultKinds
+  readonly losses: Losses
+  readonly operator: Operator
   readonly #context: FaultContext
   readonly #faults: Readonly<Record<FaultKind, Fault>>
 
-  constructor(world: World, stability: Stability) {
-    this.#context = new FaultContext(world, stability)
+  constructor(world: World) {
+    const { stability } = world
+    this.#context = new FaultContext(world)
+    this.losses = this.#context.losses
+    this.operator = this.#context.operator
     const network = (this.network = new NetworkFaultKinds(this.#context))
     this.deletions = new DeletionFaultKind(this.#context, network)
     this.#faults = faultsWith(this.#context, network, this.deletions)
@@ -69,14 +74,6 @@ export class FaultInjector {
       if (down.delete(name)) stability.end(name)
       else stability.disturb(name)
     })
-  }
-
-  get losses(): Losses {
-    return this.#context.losses
-  }
-
-  get operator(): Operator {
-    return this.#context.operator
   }
 
   get count(): number {
@@ -122,36 +119,26 @@ function faultsWith(
   network: NetworkFaultKinds,
   deletions: DeletionFaultKind,
 ): Readonly<Record<FaultKind, Fault>> {
-  const processes = new ProcessFaultKinds(context)
-  const machines = new MachineFaultKinds(context)
-  const clocks = new ClockFaultKinds(context)
-  const disks = new DiskFaultKinds(context)
   const destructive = new DestructiveFaultKinds(context)
-  const load = new LoadFaultKinds(context)
-  const members = new MemberFaultKinds(context, network)
-  const buckets = new BucketFaultKinds(context)
-  const eviction = new EvictionFaultKinds(context, network)
-  const clones = new CloneFaultKind(context)
-  const values = new ValueFaultKinds(context)
   const lossy = { dropFrame: 0.02, duplicateFrame: 0.05, reorderFrame: 0.05, delayMsMax: 80 }
   return {
-    kill: (ms) => processes.down('kill', 'reset', false, ms),
-    'power-cut': (ms) => processes.down('power-cut', 'silent', true, ms),
-    'graceful-stop': (ms) => processes.stop(ms),
-    'restart-all': () => processes.restartAll(),
-    'forgetful-quorum': () => processes.forgetfulQuorum(network),
-    pause: (ms) => processes.pause(ms),
-    'pause-before-send': (ms) => processes.beforeSend('pause-before-send', ms),
-    'kill-before-send': (ms) => processes.beforeSend('kill-before-send', ms),
-    'slow-node': (ms) => processes.slow('slow-node', 50, ms),
-    'slow-member': (ms) => processes.slow('slow-member', 250, LASTING_MS + ms),
-    'machine-crash': (ms) => machines.crash(ms),
-    'machine-isolation': (ms) => machines.isolate(network, ms),
-    'repair-now': () => processes.repairNow(),
+    kill: (ms) => processes.down(context, 'kill', 'reset', false, ms),
+    'power-cut': (ms) => processes.down(context, 'power-cut', 'silent', true, ms),
+    'graceful-stop': (ms) => processes.stop(context, ms),
+    'restart-all': () => processes.restartAll(context),
+    'forgetful-quorum': () => processes.forgetfulQuorum(context, network),
+    pause: (ms) => processes.pause(context, ms),
+    'pause-before-send': (ms) => processes.beforeSend(context, 'pause-before-send', ms),
+    'kill-before-send': (ms) => processes.beforeSend(context, 'kill-before-send', ms),
+    'slow-node': (ms) => processes.slow(context, 'slow-node', 50, ms),
+    'slow-member': (ms) => processes.slow(context, 'slow-member', 250, LASTING_MS + ms),
+    'machine-crash': (ms) => machines.crash(context, ms),
+    'machine-isolation': (ms) => machines.isolate(context, network, ms),
+    'repair-now': () => processes.repairNow(context),
 
-    'clock-jump': (ms) => clocks.jump(ms),
-    'clock-step': (ms) => clocks.stepOne(ms),
-    'all-clocks-step': (ms) => clocks.stepAll(ms),
+    'clock-jump': (ms) => clocks.jump(context, ms),
+    'clock-step': (ms) => clocks.stepOne(context, ms),
+    'all-clocks-step': (ms) => clocks.stepAll(context, ms),
 
     isolate: (ms) => network.cut('isolate', isolate, ms),
     split: (ms) => network.cut('split', split, ms),
@@ -171,11 +158,11 @@ function faultsWith(
     'impaired-links': (ms) => network.impair(ms),
     'hostile-peer': () => network.hostile(),
 
-    'slow-disk': (ms) => disks.slow(ms),
-    'failed-sync': (ms) => disks.failSync(ms),
-    'full-disk': (ms) => disks.fill(ms),
-    'filling-disks': (ms) => disks.fillByWrites(LASTING_MS + ms),
-    'crash-at-io': (ms) => disks.crashAtIo(ms),
+    'slow-disk': (ms) => disks.slow(context, ms),
+    'failed-sync': (ms) => disks.failSync(context, ms),
+    'full-disk': (ms) => disks.fill(context, ms),
+    'filling-disks': (ms) => disks.fillByWrites(context, LASTING_MS + ms),
+    'crash-at-io': (ms) => disks.crashAtIo(context, ms),
 
     wipe: (ms) => destructive.wipe(ms),
     'bit-rot': (ms) => destructive.rot(ms),
@@ -183,29 +170,29 @@ function faultsWith(
     'failed-read': (ms) => destructive.failReads(ms),
     'lost-record': () => destructive.loseRecord(),
     'old-disk': (ms) => destructive.oldDisk(ms),
-    clone: () => clones.clone(),
+    clone: () => runClone(context),
 
-    'value-rot': (ms) => values.rot(ms),
-    'value-file-loss': (ms) => values.loseFile(ms),
-    'value-placement': () => values.place(),
-    'slow-value-files': (ms) => disks.slowValueFiles(ms),
-    'slow-wal': (ms) => disks.slowWal(ms),
+    'value-rot': (ms) => values.rot(context, ms),
+    'value-file-loss': (ms) => values.loseFile(context, ms),
+    'value-placement': () => values.place(context),
+    'slow-value-files': (ms) => disks.slowValueFiles(context, ms),
+    'slow-wal': (ms) => disks.slowWal(context, ms),
 
-    join: () => members.join(),
-    leave: () => members.leave(),
-    replace: () => members.replace(),
-    remove: (ms) => members.remove(ms, () => destructive.wipe(0)),
-    reweigh: () => members.reweigh(),
-    'split-minds': (ms) => members.splitTables(ms),
+    join: () => members.join(context),
+    leave: () => members.leave(context),
+    replace: () => members.replace(context),
+    remove: (ms) => members.remove(context, ms, () => destructive.wipe(0)),
+    reweigh: () => members.reweigh(context),
+    'split-minds': (ms) => members.splitTables(context, network, ms),
 
-    settings: () => buckets.configure(),
+    settings: () => buckets.configure(context),
     'bucket-deletion': (ms) => deletions.deleteBucket(ms),
 
-    burst: (ms) => load.burst(ms),
-    'hot-key': (ms) => load.hotKey(ms),
-    'sibling-flood': (ms) => load.siblingFlood(ms),
-    'memory-pressure': (ms) => eviction.memoryPressure(ms),
-    'missed-eviction': () => eviction.missedEviction(),
-    'huge-values': (ms) => load.hugeValues(ms),
+    burst: (ms) => load.burst(context, ms),
+    'hot-key': (ms) => load.hotKey(context, ms),
+    'sibling-flood': (ms) => load.siblingFlood(context, ms),
+    'memory-pressure': (ms) => eviction.memoryPressure(context, ms),
+    'missed-eviction': () => eviction.missedEviction(context, network),
+    'huge-values': (ms) => load.hugeValues(context, ms),
   }
 }

@@ -11,47 +11,44 @@ const DURATION_MS_MAX = 1500
 const FLOOD_MS_MAX = 300
 const HUGE_BYTES = 120_000
 
-export class LoadFaultKinds {
-  readonly #context: FaultContext
+/** Clients hardly pause between operations. */
+export function burst(context: FaultContext, durationMs: number): Promise<void> {
+  return impose(context, 'burst', durationMs, 'of all clients', { pace: 0.15 })
+}
 
-  constructor(context: FaultContext) {
-    this.#context = context
-  }
+export function hotKey(context: FaultContext, durationMs: number): Promise<void> {
+  const hot = someKey(context)
+  return impose(context, 'hot-key', durationMs, `${hot.bucket}/${hot.key}`, { hot, pace: 0.5 })
+}
 
-  /** Clients hardly pause between operations. */
-  burst(durationMs: number): Promise<void> {
-    return this.#for('burst', Math.min(durationMs, DURATION_MS_MAX), 'of all clients', { pace: 0.15 })
-  }
+/** All clients write the same key without a context. */
+export function siblingFlood(context: FaultContext, durationMs: number): Promise<void> {
+  const hot = someKey(context)
+  const load = { hot, pace: 0.15, isBlind: true }
+  return impose(context, 'sibling-flood', Math.min(durationMs, FLOOD_MS_MAX), `${hot.bucket}/${hot.key}`, load)
+}
 
-  hotKey(durationMs: number): Promise<void> {
-    const hot = this.#someKey()
-    return this.#for('hot-key', Math.min(durationMs, DURATION_MS_MAX), `${hot.bucket}/${hot.key}`, { hot, pace: 0.5 })
-  }
+export function hugeValues(context: FaultContext, durationMs: number): Promise<void> {
+  return impose(context, 'huge-values', durationMs, `of ${HUGE_BYTES} bytes`, { valueBytes: HUGE_BYTES })
+}
 
-  /** All clients write the same key without a context. */
-  siblingFlood(durationMs: number): Promise<void> {
-    const hot = this.#someKey()
-    const load = { hot, pace: 0.15, isBlind: true }
-    return this.#for('sibling-flood', Math.min(durationMs, FLOOD_MS_MAX), `${hot.bucket}/${hot.key}`, load)
-  }
+function someKey(context: FaultContext): NonNullable<Load['hot']> {
+  const bucket = context.random.pick(context.world.plan.buckets)
+  return { bucket: bucket.name, key: context.random.pick(bucket.keys) }
+}
 
-  hugeValues(durationMs: number): Promise<void> {
-    return this.#for('huge-values', Math.min(durationMs, DURATION_MS_MAX), `of ${HUGE_BYTES} bytes`, {
-      valueBytes: HUGE_BYTES,
-    })
-  }
-
-  #someKey(): NonNullable<Load['hot']> {
-    const bucket = this.#context.random.pick(this.#context.world.plan.buckets)
-    return { bucket: bucket.name, key: this.#context.random.pick(bucket.keys) }
-  }
-
-  async #for(kind: FaultKind, durationMs: number, what: string, load: Load): Promise<void> {
-    const { world, time } = this.#context
-    if (world.load !== null) return
-    this.#context.note(kind, `${what} for ${durationMs.toFixed(0)}`)
-    world.load = load
-    await wait(time, durationMs)
-    world.load = null
-  }
+async function impose(
+  context: FaultContext,
+  kind: FaultKind,
+  wantedMs: number,
+  what: string,
+  load: Load,
+): Promise<void> {
+  const { world, time } = context
+  if (world.load !== null) return
+  const durationMs = Math.min(wantedMs, DURATION_MS_MAX)
+  context.note(kind, `${what} for ${durationMs.toFixed(0)}`)
+  world.load = load
+  await wait(time, durationMs)
+  world.load = null
 }

@@ -22,144 +22,151 @@ const READING_MS = 3500
 /** For `beforeSend`: how long to wait for a write that the host coordinates. */
 const AMBUSH_MS = 2000
 
-export class ProcessFaultKinds {
-  readonly #context: FaultContext
+export async function down(
+  context: FaultContext,
+  kind: FaultKind,
+  how: 'reset' | 'silent',
+  powerCut: boolean,
+  durationMs: number,
+): Promise<void> {
+  const host = context.victim((candidate) => candidate.process?.alive === true && mayEnd(context, candidate))
+  if (!host) return
+  context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
+  context.end(host, how, powerCut)
+  await context.operator.backAfter(host, durationMs)
+}
 
-  constructor(context: FaultContext) {
-    this.#context = context
+/**
+ * A key with `memory` durability is written while one primary is cut off. Another primary crashes before its disk has
+ * those writes, and then clients read where only these two can be reached.
+ */
+export async function forgetfulQuorum(context: FaultContext, network: NetworkFaultKinds): Promise<void> {
+  const { world, random, losses, operator, stability } = context
+  const { cluster, history, plan } = world
+  const keys = [...history.keys.values()].filter(({ settings }) => settings.durability === 'memory')
+  if (keys.length === 0 || world.load !== null || !losses.isWhole) return
+  const key = random.pick(keys)
+  const [absent, host] = random.shuffle(primariesOf(cluster, key)).map((name) => cluster.host(name))
+  if (!absent || !host?.serving || operator.keepsDown(host)) return
+  const hot = { bucket: key.bucket, key: key.key }
+  const cut = (hosts: readonly string[], ms: number): Promise<void> =>
+    network.cut('forgetful-quorum', (_random, names) => between(hosts, names), ms)
+  world.load = { hot, pace: 0.5 }
+  stability.begin(host.name)
+  host.disk.faults = { ...host.disk.faults, meanMs: 500 }
+  await cut([absent.name], (plan.timings.failureTimeoutMs ?? 0) + WRITING_MS)
+  host.disk.faults = { ...host.disk.faults, meanMs: NO_DISK_FAULTS.meanMs }
+  context.endDiskFault(host)
+  world.load = { hot, pace: 0.5, isReading: true, through: absent }
+  const healed = cut([absent.name, host.name], READING_MS)
+  if (host.serving && !operator.keepsDown(host)) {
+    context.end(host, 'reset', random.chance(0.5))
+    await operator.backAfter(host, 0)
   }
+  await healed
+  world.load = null
+}
 
-  async down(kind: FaultKind, how: 'reset' | 'silent', powerCut: boolean, durationMs: number): Promise<void> {
-    const host = this.#context.victim((candidate) => candidate.process?.alive === true && this.#mayEnd(candidate))
-    if (!host) return
-    this.#context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
-    this.#context.end(host, how, powerCut)
-    await this.#context.operator.backAfter(host, durationMs)
+/** Models SIGTERM: the node finishes its requests, syncs everything and exits. */
+export async function stop(context: FaultContext, durationMs: number): Promise<void> {
+  const { world, time, stability, losses, operator } = context
+  const host = context.victim((candidate) => candidate.serving && mayEnd(context, candidate))
+  const node = host?.node
+  if (!host || !node) return
+  context.note('graceful-stop', `${host.name} for ${durationMs.toFixed(0)}`)
+  operator.keepDown(host)
+  stability.begin(host.name)
+  if (world.plan.memory) {
+    losses.note(host.name)
+    losses.stopping.add(host.name)
   }
+  // On a full disk, the node cannot record its clean shutdown.
+  await race([node.lifecycle.drain(500).catch(unlessStorageFailed), wait(time, 1500)])
+  losses.stopping.delete(host.name)
+  stability.end(host.name)
+  if (host.node === node) context.end(host, 'reset', false)
+  await operator.backAfter(host, durationMs)
+}
 
-  /**
-   * A key with `memory` durability is written while one primary is cut off. Another primary crashes before its disk has
-   * those writes, and then clients read where only these two can be reached.
-   */
-  async forgetfulQuorum(network: NetworkFaultKinds): Promise<void> {
-    const { world, random, losses, operator, stability } = this.#context
-    const { cluster, history, plan } = world
-    const keys = [...history.keys.values()].filter(({ settings }) => settings.durability === 'memory')
-    if (keys.length === 0 || world.load !== null || !losses.isWhole) return
-    const key = random.pick(keys)
-    const [absent, host] = random.shuffle(primariesOf(cluster, key)).map((name) => cluster.host(name))
-    if (!absent || !host?.serving || operator.keepsDown(host)) return
-    const hot = { bucket: key.bucket, key: key.key }
-    const cut = (hosts: readonly string[], ms: number): Promise<void> =>
-      network.cut('forgetful-quorum', (_random, names) => between(hosts, names), ms)
-    world.load = { hot, pace: 0.5 }
+export async function restartAll(context: FaultContext): Promise<void> {
+  const { world, random, operator } = context
+  const { cluster, plan } = world
+  if (plan.memory || cluster.serving.length < cluster.hosts.length || operator.keepsAnyDown) return
+  const powerCut = random.chance(0.5) && !plan.buckets.some(({ settings }) => settings.durability === 'memory')
+  context.note('restart-all', powerCut ? 'power cut' : 'killed')
+  for (const host of cluster.hosts) context.end(host, powerCut ? 'silent' : 'reset', powerCut)
+  const pauses = cluster.hosts.map((host) => [host, random.exponential(300)] as const)
+  await Promise.all(pauses.map(([host, pauseMs]) => operator.backAfter(host, pauseMs)))
+}
+
+export async function pause(context: FaultContext, durationMs: number): Promise<void> {
+  const { time, stability } = context
+  const host = context.victim()
+  if (!host) return
+  context.note('pause', `${host.name} for ${durationMs.toFixed(0)}`)
+  stability.begin(host.name)
+  host.process?.pause(durationMs)
+  await wait(time, durationMs + 50)
+  stability.disturb(pauseOf(host.name))
+  stability.end(host.name)
+}
+
+/** Pauses or kills a host between storing the next write that it coordinates and sending it to the other replicas. */
+export async function beforeSend(
+  context: FaultContext,
+  kind: (typeof UNSENT_KINDS)[number],
+  durationMs: number,
+): Promise<void> {
+  const { world, time, stability, operator } = context
+  const isKill = kind === 'kill-before-send'
+  const host = context.victim()
+  if (!host || (isKill && world.plan.memory)) return
+  const interrupt = async (): Promise<void> => {
+    if (operator.keepsDown(host)) return
+    context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
     stability.begin(host.name)
-    host.disk.faults = { ...host.disk.faults, meanMs: 500 }
-    await cut([absent.name], (plan.timings.failureTimeoutMs ?? 0) + WRITING_MS)
-    host.disk.faults = { ...host.disk.faults, meanMs: NO_DISK_FAULTS.meanMs }
-    this.#context.endDiskFault(host)
-    world.load = { hot, pace: 0.5, isReading: true, through: absent }
-    const healed = cut([absent.name, host.name], READING_MS)
-    if (host.serving && !operator.keepsDown(host)) {
-      this.#context.end(host, 'reset', random.chance(0.5))
-      await operator.backAfter(host, 0)
-    }
-    await healed
-    world.load = null
-  }
-
-  /** Models SIGTERM: the node finishes its requests, syncs everything and exits. */
-  async stop(durationMs: number): Promise<void> {
-    const { world, time, stability, losses, operator } = this.#context
-    const host = this.#context.victim((candidate) => candidate.serving && this.#mayEnd(candidate))
-    const node = host?.node
-    if (!host || !node) return
-    this.#context.note('graceful-stop', `${host.name} for ${durationMs.toFixed(0)}`)
-    operator.keepDown(host)
-    stability.begin(host.name)
-    if (world.plan.memory) {
-      losses.note(host.name)
-      losses.stopping.add(host.name)
-    }
-    // On a full disk, the node cannot record its clean shutdown.
-    await race([node.lifecycle.drain(500).catch(unlessStorageFailed), wait(time, 1500)])
-    losses.stopping.delete(host.name)
-    stability.end(host.name)
-    if (host.node === node) this.#context.end(host, 'reset', false)
-    await operator.backAfter(host, durationMs)
-  }
-
-  async restartAll(): Promise<void> {
-    const { world, random, operator } = this.#context
-    const { cluster, plan } = world
-    if (plan.memory || cluster.serving.length < cluster.hosts.length || operator.keepsAnyDown) return
-    const powerCut = random.chance(0.5) && !plan.buckets.some(({ settings }) => settings.durability === 'memory')
-    this.#context.note('restart-all', powerCut ? 'power cut' : 'killed')
-    for (const host of cluster.hosts) this.#context.end(host, powerCut ? 'silent' : 'reset', powerCut)
-    const pauses = cluster.hosts.map((host) => [host, random.exponential(300)] as const)
-    await Promise.all(pauses.map(([host, pauseMs]) => operator.backAfter(host, pauseMs)))
-  }
-
-  async pause(durationMs: number): Promise<void> {
-    const { time, stability } = this.#context
-    const host = this.#context.victim()
-    if (!host) return
-    this.#context.note('pause', `${host.name} for ${durationMs.toFixed(0)}`)
-    stability.begin(host.name)
-    host.process?.pause(durationMs)
-    await wait(time, durationMs + 50)
+    if (isKill) operator.keepDown(host)
+    await (isKill ? killUnsent(world.cluster, host) : pauseUnsent(world.cluster, host, durationMs))
     stability.disturb(pauseOf(host.name))
     stability.end(host.name)
+    if (isKill) await operator.backAfter(host, durationMs)
   }
+  await interruptBeforeSend(time, host, { withinMs: AMBUSH_MS }, interrupt)
+}
 
-  /** Pauses or kills a host between storing the next write that it coordinates and sending it to the other replicas. */
-  async beforeSend(kind: (typeof UNSENT_KINDS)[number], durationMs: number): Promise<void> {
-    const { world, time, stability, operator } = this.#context
-    const isKill = kind === 'kill-before-send'
-    const host = this.#context.victim()
-    if (!host || (isKill && world.plan.memory)) return
-    const interrupt = async (): Promise<void> => {
-      if (operator.keepsDown(host)) return
-      this.#context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
-      stability.begin(host.name)
-      if (isKill) operator.keepDown(host)
-      await (isKill ? killUnsent(world.cluster, host) : pauseUnsent(world.cluster, host, durationMs))
-      stability.disturb(pauseOf(host.name))
-      stability.end(host.name)
-      if (isKill) await operator.backAfter(host, durationMs)
-    }
-    await interruptBeforeSend(time, host, { withinMs: AMBUSH_MS }, interrupt)
+/** Stalls a member again and again, each time too briefly for its peers to give it up. */
+export async function slow(
+  context: FaultContext,
+  kind: FaultKind,
+  stallMsMax: number,
+  durationMs: number,
+): Promise<void> {
+  const { time, stability, random } = context
+  const host = context.victim()
+  if (!host) return
+  context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
+  stability.begin(host.name)
+  const until = time.now + durationMs
+  while (time.now < until) {
+    const stallMs = random.next() * stallMsMax
+    host.process?.pause(stallMs)
+    await wait(time, stallMs + random.exponential(25))
   }
+  stability.disturb(pauseOf(host.name))
+  stability.end(host.name)
+}
 
-  /** Stalls a member again and again, each time too briefly for its peers to give it up. */
-  async slow(kind: FaultKind, stallMsMax: number, durationMs: number): Promise<void> {
-    const { time, stability, random } = this.#context
-    const host = this.#context.victim()
-    if (!host) return
-    this.#context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
-    stability.begin(host.name)
-    const until = time.now + durationMs
-    while (time.now < until) {
-      const stallMs = random.next() * stallMsMax
-      host.process?.pause(stallMs)
-      await wait(time, stallMs + random.exponential(25))
-    }
-    stability.disturb(pauseOf(host.name))
-    stability.end(host.name)
-  }
+export async function repairNow(context: FaultContext): Promise<void> {
+  const host = context.victim()
+  if (!host?.node) return
+  context.note('repair-now', host.name)
+  // A node that crashes meanwhile never answers.
+  await race([host.node.repairNow().catch(unlessStorageFailed), wait(context.time, 3000)])
+}
 
-  async repairNow(): Promise<void> {
-    const host = this.#context.victim()
-    if (!host?.node) return
-    this.#context.note('repair-now', host.name)
-    // A node that crashes meanwhile never answers.
-    await race([host.node.repairNow().catch(unlessStorageFailed), wait(this.#context.time, 3000)])
-  }
-
-  /** Without disks, every process exit destroys copies. */
-  #mayEnd({ name }: Host): boolean {
-    return !this.#context.world.plan.memory || this.#context.losses.mayLose(name)
-  }
+/** Without disks, every process exit destroys copies. */
+function mayEnd(context: FaultContext, { name }: Host): boolean {
+  return !context.world.plan.memory || context.losses.mayLose(name)
 }
 
 function unlessStorageFailed(error: unknown): void {

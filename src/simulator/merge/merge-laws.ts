@@ -6,7 +6,7 @@ import { canonical, type Json, type MergeFunction } from './merge-function.ts'
 
 export type Law = 'determinism' | 'order' | 'grouping' | 'repetition'
 
-export const LAWS: readonly Law[] = ['determinism', 'order', 'grouping', 'repetition']
+const LAWS: readonly Law[] = ['determinism', 'order', 'grouping', 'repetition']
 
 export interface Counterexample {
   /** Descriptions of two ways to merge the same siblings. `values` has their results. */

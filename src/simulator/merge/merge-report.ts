@@ -1,9 +1,10 @@
 // The report of `--merge`: whether the merge converges, which laws it breaks and on which values, and which
 // acknowledged edits it dropped.
 
+import type { Fate } from '../evidence/history.ts'
 import { counted } from '../reports/describe.ts'
 import type { Json, MergeFailed } from './merge-function.ts'
-import { type Law, LAWS, type LawVerdict, type MergeLaws } from './merge-laws.ts'
+import type { Law, LawVerdict, MergeLaws } from './merge-laws.ts'
 import type { LostEdit } from './merge-ledger.ts'
 import type { MergeResult } from './merge-run.ts'
 
@@ -16,99 +17,86 @@ const LAW_TEXT: Readonly<Record<Law, string>> = {
 
 const VALUE_CHARS_MAX = 1000
 
-export class MergeReport {
-  readonly #results: readonly MergeResult[]
-  readonly #laws: MergeLaws
+/** True if the merge converges, every edit is known to be kept and the store violated no guarantee. */
+export function isGoodMerge(results: readonly MergeResult[], laws: MergeLaws): boolean {
+  return (
+    laws.hold &&
+    sum(results, ({ ledger }) => ledger.unjudged) === 0 &&
+    results.every(
+      ({ seed, lost, notConverged, failure }) =>
+        failure === null && lost.length === 0 && notConverged.length === 0 && seed.violations.length === 0,
+    )
+  )
+}
 
-  constructor(results: readonly MergeResult[], laws: MergeLaws) {
-    this.#results = results
-    this.#laws = laws
-  }
+export function mergeReportOf(results: readonly MergeResult[], laws: MergeLaws): string {
+  const failed = results.find(({ failure }) => failure !== null)
+  const lines = [...describeTotals(results), '']
+  if (failed?.failure) lines.push(...describeFailure(failed.seed.seed, failed.failure))
+  else lines.push(...describeConvergence(results, laws), ...describeLosses(results))
+  lines.push(...describeStore(results))
+  return `${lines.join('\n')}\n`
+}
 
-  /** True if the merge converges, every edit is known to be kept and the store violated no guarantee. */
-  get isGood(): boolean {
-    return (
-      this.#laws.hold &&
-      this.#sum(({ ledger }) => ledger.unjudged) === 0 &&
-      this.#results.every(
-        ({ seed, lost, notConverged, failure }) =>
-          failure === null && lost.length === 0 && notConverged.length === 0 && seed.violations.length === 0,
-      )
+function sum(results: readonly MergeResult[], of: (result: MergeResult) => number): number {
+  return results.reduce((all, one) => all + of(one), 0)
+}
+
+function describeTotals(results: readonly MergeResult[]): string[] {
+  const fates = (fate: Fate): number => sum(results, ({ ledger }) => ledger.count(fate))
+  const most = Math.max(...results.map(({ ledger }) => ledger.siblingsMax))
+  const seconds = Math.round(sum(results, ({ seed }) => seed.simulatedMs) / 1000)
+  const operations = sum(results, (result) => result.operations)
+  const faults = sum(results, ({ seed }) => seed.faultCount)
+  const merges = sum(results, ({ ledger }) => ledger.merges.length)
+  return [
+    `${counted(results.length, 'seed')}, ${counted(operations, 'operation')}, ${counted(faults, 'fault')}, ${counted(seconds, 'simulated second')}`,
+    `edits      ${fates('acknowledged')} acknowledged, ${fates('unknown')} with an unknown outcome, ${fates('void')} not applied`,
+    `conflicts  ${describeMerges(merges, most)}`,
+  ]
+}
+
+function describeConvergence(results: readonly MergeResult[], laws: MergeLaws): string[] {
+  const notConverged = results.flatMap((result) =>
+    result.notConverged.map((one) => ({ ...one, seed: result.seed.seed })),
+  )
+  const converges = laws.hold && notConverged.length === 0
+  const lines = [`converges  ${converges ? 'yes' : 'NO'}`]
+  for (const [law, verdict] of laws.verdicts) lines.push(...describeLaw(law, verdict))
+  const [first] = notConverged
+  if (first) {
+    lines.push(
+      `  NO   ${counted(notConverged.length, 'key')} did not converge after all edits had ended; seed ${first.seed}, ${first.key}:`,
+    )
+    for (const value of first.values.slice(0, 3)) lines.push(`         ${show(value)}`)
+  } else lines.push('  yes  after all edits had ended all clients converged on one stable value')
+  return lines
+}
+
+function describeLosses(results: readonly MergeResult[]): string[] {
+  const lost = results.flatMap((result) => result.lost.map((one) => ({ ...one, seed: result.seed.seed })))
+  const acknowledged = sum(results, ({ ledger }) => ledger.count('acknowledged'))
+  const unjudged = sum(results, ({ ledger }) => ledger.unjudged)
+  const all = counted(acknowledged, 'acknowledged edit')
+  if (lost.length === 0 && unjudged === 0) return [`lost       nothing: the last values show all ${all}`]
+  const lines = lost.length > 0 ? describeLost(lost, all) : []
+  if (unjudged > 0) {
+    const which = unjudged === acknowledged ? 'every edit' : `${unjudged} of ${all}`
+    lines.push(
+      `lost       UNKNOWN: for ${which}, \`change\` left no \`edit.id\` in the value to look for`,
+      '           export `lost(edits, value)`, which returns the ids of the edits that the value does not reflect',
     )
   }
+  return lines
+}
 
-  get text(): string {
-    const failed = this.#results.find(({ failure }) => failure !== null)
-    const lines = [...this.#totals(), '']
-    if (failed?.failure) lines.push(...describeFailure(failed.seed.seed, failed.failure))
-    else lines.push(...this.#convergence(), ...this.#losses())
-    lines.push(...this.#store())
-    return `${lines.join('\n')}\n`
-  }
-
-  #sum(of: (result: MergeResult) => number): number {
-    return this.#results.reduce((all, one) => all + of(one), 0)
-  }
-
-  #totals(): string[] {
-    const fates = (fate: 'acknowledged' | 'unknown' | 'void'): number => this.#sum(({ ledger }) => ledger.count(fate))
-    const most = Math.max(...this.#results.map(({ ledger }) => ledger.siblingsMax))
-    const seconds = Math.round(this.#sum(({ seed }) => seed.simulatedMs) / 1000)
-    const operations = this.#sum((result) => result.operations)
-    const faults = this.#sum(({ seed }) => seed.faultCount)
-    const merges = this.#sum(({ ledger }) => ledger.merges.length)
-    return [
-      `${counted(this.#results.length, 'seed')}, ${counted(operations, 'operation')}, ${counted(faults, 'fault')}, ${counted(seconds, 'simulated second')}`,
-      `edits      ${fates('acknowledged')} acknowledged, ${fates('unknown')} with an unknown outcome, ${fates('void')} not applied`,
-      `conflicts  ${describeMerges(merges, most)}`,
-    ]
-  }
-
-  #convergence(): string[] {
-    const notConverged = this.#results.flatMap((result) =>
-      result.notConverged.map((one) => ({ ...one, seed: result.seed.seed })),
-    )
-    const converges = this.#laws.hold && notConverged.length === 0
-    const lines = [`converges  ${converges ? 'yes' : 'NO'}`]
-    for (const law of LAWS) {
-      const verdict = this.#laws.verdicts.get(law)
-      if (verdict) lines.push(...describeLaw(law, verdict))
-    }
-    const [first] = notConverged
-    if (first) {
-      lines.push(
-        `  NO   ${counted(notConverged.length, 'key')} did not converge after all edits had ended; seed ${first.seed}, ${first.key}:`,
-      )
-      for (const value of first.values.slice(0, 3)) lines.push(`         ${show(value)}`)
-    } else lines.push('  yes  after all edits had ended all clients converged on one stable value')
-    return lines
-  }
-
-  #losses(): string[] {
-    const lost = this.#results.flatMap((result) => result.lost.map((one) => ({ ...one, seed: result.seed.seed })))
-    const acknowledged = this.#sum(({ ledger }) => ledger.count('acknowledged'))
-    const unjudged = this.#sum(({ ledger }) => ledger.unjudged)
-    const all = counted(acknowledged, 'acknowledged edit')
-    if (lost.length === 0 && unjudged === 0) return [`lost       nothing: the last values show all ${all}`]
-    const lines = lost.length > 0 ? describeLost(lost, all) : []
-    if (unjudged > 0) {
-      const which = unjudged === acknowledged ? 'every edit' : `${unjudged} of ${all}`
-      lines.push(
-        `lost       UNKNOWN: for ${which}, \`change\` left no \`edit.id\` in the value to look for`,
-        '           export `lost(edits, value)`, which returns the ids of the edits that the value does not reflect',
-      )
-    }
-    return lines
-  }
-
-  #store(): string[] {
-    const bad = this.#results.filter(({ seed }) => seed.violations.length > 0)
-    if (bad.length === 0) return ['store      kept its guarantees: no violation']
-    return [
-      `store      VIOLATED ITS GUARANTEES in ${counted(bad.length, 'seed')}; this is Quorate's fault, not the merge's:`,
-      ...bad.map(({ seed }) => `  seed ${seed.seed}: ${seed.violations[0]?.guarantee} ${seed.violations[0]?.what}`),
-    ]
-  }
+function describeStore(results: readonly MergeResult[]): string[] {
+  const bad = results.filter(({ seed }) => seed.violations.length > 0)
+  if (bad.length === 0) return ['store      kept its guarantees: no violation']
+  return [
+    `store      VIOLATED ITS GUARANTEES in ${counted(bad.length, 'seed')}; this is Quorate's fault, not the merge's:`,
+    ...bad.map(({ seed }) => `  seed ${seed.seed}: ${seed.violations[0]?.guarantee} ${seed.violations[0]?.what}`),
+  ]
 }
 
 function describeMerges(count: number, siblingsMax: number): string {

@@ -18,7 +18,7 @@ import {
   type MergeModule,
 } from '../../simulator/merge/merge-function.ts'
 import { MergeLaws } from '../../simulator/merge/merge-laws.ts'
-import { MergeReport } from '../../simulator/merge/merge-report.ts'
+import { isGoodMerge, mergeReportOf } from '../../simulator/merge/merge-report.ts'
 import { type MergeResult, runMergeSeed } from '../../simulator/merge/merge-run.ts'
 import { type ProcessIo, print } from './terminal/command-io.ts'
 import type { Seeds } from './arguments/seed-range.ts'
@@ -110,7 +110,6 @@ export async function simulateMerge(file: string, { from, count }: Seeds, io: Pr
     results.push(result)
     if (result.failure !== null) break
   }
-  const report = new MergeReport(results, laws)
-  await print(io, report.text)
-  return report.isGood ? EXIT.done : EXIT.failed
+  await print(io, mergeReportOf(results, laws))
+  return isGoodMerge(results, laws) ? EXIT.done : EXIT.failed
 }
