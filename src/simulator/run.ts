@@ -3,6 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { memoByText } from '../core/memo.ts'
+import { pick } from '../core/pick.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
@@ -91,7 +92,6 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<S
 }
 
 class SeedRun {
-  readonly #plan: SeedPlan
   readonly #hash = createHash('sha256')
   /** Events that have not been hashed yet, and their times. */
   #traceText = ''
@@ -107,7 +107,6 @@ class SeedRun {
   constructor(plan: SeedPlan, options: RunOptions) {
     const { onEvent, onWorld, leftOut, isUnwatched = false } = options
     this.#options = options
-    this.#plan = plan
     const trace = (event: string): void => {
       const at = cluster.time.now
       this.#traceTimes[this.#traceCount++] = at
@@ -122,24 +121,23 @@ class SeedRun {
     }))
     const { removesDeadHosts = plan.faults.includes('remove') } = plan
     const cluster: SimulatedCluster = new SimulatedCluster({
-      seed: plan.seed,
-      nodes: plan.nodes,
-      machines: plan.machines,
-      pools: plan.pools,
-      partitions: plan.partitions,
-      memory: plan.memory,
-      secrets: plan.secrets,
-      repairOptions: plan.repairOptions,
-      timings: plan.timings,
+      ...pick(
+        plan,
+        'seed',
+        'nodes',
+        'machines',
+        'pools',
+        'partitions',
+        'memory',
+        'secrets',
+        'repairOptions',
+        'timings',
+      ),
       ...(removesDeadHosts && { autoRemoval: { afterMs: REMOVE_AFTER_MS.idle, hostsMin: 3 } }),
       limits: {
-        hintBytesMax: plan.hintBytesMax,
-        bytesMax: plan.bytesMax,
+        ...pick(plan, 'hintBytesMax', 'bytesMax', 'siblingsMax', 'partBytes', 'endedActorsMax'),
         snapshotBytesMax: plan.snapshotBytesMax ?? null,
-        siblingsMax: plan.siblingsMax,
-        partBytes: plan.partBytes,
         ...(plan.pipelined && { batchKeysMin: 1 }),
-        endedActorsMax: plan.endedActorsMax,
         // A key of the ledger takes too few increments for the usual threshold.
         surveyAttemptsPerMember: 0,
         pendingBytesMax: NODE_PENDING_BYTES_MAX,
@@ -184,7 +182,7 @@ class SeedRun {
   }
 
   async result(): Promise<SeedResult> {
-    const { violations, operations, faults } = this.#world
+    const { plan, violations, operations, faults } = this.#world
     const onRejection = (error: unknown): void =>
       violations.add('crash', `unhandled rejection: ${describeError(error)}`)
     process.on('unhandledRejection', onRejection)
@@ -203,7 +201,7 @@ class SeedRun {
     for (const bug of bugs) violations.add('crash', describeError(bug))
     this.#flushTrace()
     return {
-      seed: this.#plan.seed,
+      seed: plan.seed,
       hash: this.#hash.digest('hex').slice(0, 32),
       ioHash: this.#ioHash(),
       violations: violations.found,
@@ -242,6 +240,7 @@ class SeedRun {
 
   async #run(): Promise<void> {
     const { work, afterwards } = this.#options
+    const { plan, cluster } = this.#world
     await this.#form()
     const stage = {
       world: this.#world,
@@ -249,7 +248,7 @@ class SeedRun {
       clients: this.#clients,
       faults: this.#faults,
     }
-    const followers = this.#plan.followers && new Followers(this.#world, this.#plan.followers)
+    const followers = plan.followers && new Followers(this.#world, plan.followers)
     const endWatch = this.#watch()
     followers?.start()
     await (work ? work(stage) : this.#work())
@@ -263,12 +262,12 @@ class SeedRun {
     if (!this.#isStopped) await judgeFinalState(this.#world, this.#observation, this.#faults)
     if (!this.#isStopped) await followers?.finish(this.#clients)
     if (!this.#isStopped)
-      await this.#world.cluster.time.runToCompletion(Promise.all(this.#clients.map((client) => client.retryExpired())))
-    if (!this.#isStopped && !work && this.#plan.retriesWrites) await checkRetriedWrites(this.#world)
+      await cluster.time.runToCompletion(Promise.all(this.#clients.map((client) => client.retryExpired())))
+    if (!this.#isStopped && !work && plan.retriesWrites) await checkRetriedWrites(this.#world)
   }
 
   async #form(): Promise<void> {
-    const { cluster, violations } = this.#world
+    const { cluster, plan, violations } = this.#world
     cluster.startAll()
     if (!(await cluster.servesWithin(30_000))) {
       violations.add(
@@ -277,8 +276,8 @@ class SeedRun {
       )
       throw new Error('no cluster')
     }
-    if (this.#plan.machines) await cluster.time.runUntilCondition(() => !cluster.isChanging, 30_000)
-    for (const { name, settings } of this.#plan.buckets) {
+    if (plan.machines) await cluster.time.runUntilCondition(() => !cluster.isChanging, 30_000)
+    for (const { name, settings } of plan.buckets) {
       const node = cluster.hosts[0]?.node
       for (let attempt = 1; node; attempt++) {
         const outcome = await cluster.time.runToCompletion(node.putBucket(name, settings))
@@ -307,8 +306,8 @@ class SeedRun {
   }
 
   async #work(): Promise<void> {
-    const { cluster } = this.#world
-    const { operationsMin, faultsMin } = this.#plan
+    const { cluster, plan } = this.#world
+    const { operationsMin, faultsMin } = plan
     const { activeUntilMs } = this.#options
     const limit = activeUntilMs ?? cluster.time.now + ACTIVE_MS_MAX
     const isFull = (): boolean =>

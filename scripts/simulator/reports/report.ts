@@ -6,7 +6,7 @@ import type { SeedResult } from '../../../src/simulator/run.ts'
 import { EVERY_FAULT_KIND } from '../../../src/simulator/plans/seed-plan.ts'
 
 /** Lists every kind with a zero, so that the report shows kinds that never occurred. */
-const NO_FAULTS = Object.fromEntries([...EVERY_FAULT_KIND].map((kind) => [kind, 0]))
+const NO_FAULTS = Object.fromEntries(EVERY_FAULT_KIND.map((kind) => [kind, 0]))
 
 export class Report {
   readonly #results: readonly SeedResult[]

@@ -12,7 +12,7 @@ import type { Observation } from '../evidence/observation.ts'
 import { loadedFrom, versionsIn } from '../evidence/stored-values.ts'
 import type { World } from '../world.ts'
 import { expirySlackMs } from './causality/expiry.ts'
-import { describe, judge } from './inclusion.ts'
+import { answerOf, describe, judge } from './inclusion.ts'
 import { isRecycled } from './buckets/bucket-deletion.ts'
 import { checkIntact } from './disks/intact.ts'
 import { lossOf } from './excuses.ts'
@@ -34,14 +34,9 @@ export function checkFinalRead(
     return
   }
   if (!violations.judges('G1 final reads', lossOf(world))) return
-  const versions = outcome.type === 'found' ? outcome.versions : []
   const join: DotSet = key.acknowledged
-  const answer = {
-    versions,
-    seen: outcome.context && key.seenBy(outcome.context),
-    startedAt,
-    endedAt: cluster.time.now,
-  }
+  const answer = answerOf(key, outcome, startedAt, cluster.time.now)
+  const { versions } = answer
   const { missing, risen } = judge(key, join, answer, expirySlackMs(world), join)
   for (const write of missing) {
     const isKnown = key.writes.some((other) => other.covers(write))

@@ -5,6 +5,7 @@
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { type Dot, formatDot, sameDot } from '../../core/causality/dot.ts'
 import type { Version } from '../../core/causality/version.ts'
+import type { Found, NotFound } from '../../dynamo/coordinator/operations.ts'
 import type { KeyHistory, WriteRecord } from '../evidence/history.ts'
 
 export interface Answer {
@@ -13,6 +14,17 @@ export interface Answer {
   readonly seen: DotSet | null
   readonly startedAt: number
   readonly endedAt: number
+}
+
+/** An undefined `read` stands for a key that is absent. */
+export function answerOf(
+  key: KeyHistory,
+  read: Found | NotFound | undefined,
+  startedAt: number,
+  endedAt: number,
+): Answer {
+  const versions = read?.type === 'found' ? read.versions : []
+  return { versions, seen: read?.context ? key.seenBy(read.context) : null, startedAt, endedAt }
 }
 
 export interface Judgement {
@@ -61,7 +73,7 @@ export function judge(
       return false
     }
     const by = key.writes.find(
-      (other) => other !== write && (supersedes(key, other, write, version, { join, reported }) || outranks(other)),
+      (other) => other !== write && (supersedes(key, other, write, version, join, reported) || outranks(other)),
     )
     if (by) risen.push({ version, write, by })
   }
@@ -134,17 +146,13 @@ function mayBePurged(key: KeyHistory, write: WriteRecord, at: number, slackMs: n
   return key.writes.some((by) => isDead(by) && (by === write || takesPlaceOf(key, by, write)))
 }
 
-interface Evidence {
-  readonly join: DotSet
-  readonly reported: DotSet | null
-}
-
 function supersedes(
   key: KeyHistory,
   other: WriteRecord,
   write: WriteRecord,
   version: Version,
-  { join, reported }: Evidence,
+  join: DotSet,
+  reported: DotSet | null,
 ): boolean {
   for (const attempt of other.attempts.values()) {
     if (!join.has(attempt.dot)) continue

@@ -454,10 +454,10 @@ export class Client {
   }
 
   #options(key: KeyHistory): KeyOptions {
-    const { ownLevels, sloppyAllowed, lossesMax, nodes } = this.#world.plan
+    const { plan } = this.#world
+    const { ownLevels, sloppyAllowed, lossesMax, nodes } = plan
     const n = Math.min(key.settings.n, nodes)
     const own = ownLevels && this.#random.chance(0.4)
-    const { plan } = this.#world
     const leastW = losesDisks(plan) || plan.memory ? Math.min(n, lossesMax + 1) : 1
     const level = (least: number): Level => (this.#random.chance(0.3) ? 'all' : this.#random.integer(least, n + 1))
     return {

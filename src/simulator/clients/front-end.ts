@@ -72,14 +72,8 @@ export class FrontEnd {
     return watcher.type === 'open' ? () => watcher.close() : null
   }
 
-  async changes({
-    cursor,
-    waitMs,
-    lastEventId,
-    shard,
-    ...options
-  }: ChangesOptions): Promise<ChangesOutcome | Rejected> {
-    const { bucket, prefix, limit, timeoutMs } = options
+  async changes(options: ChangesOptions): Promise<ChangesOutcome | Rejected> {
+    const { bucket, prefix, limit, timeoutMs, shard, cursor, waitMs, lastEventId } = options
     const request = { principal: ANONYMOUS, bucket, prefix, limit, timeoutMs, shard: shard ?? undefined }
     const feed = this.service.watchers.follow(request)
     if (feed.type !== 'open') return feed as Rejected

@@ -215,14 +215,7 @@ export class Requests {
     key.busy--
     end.at = this.#world.cluster.time.now
     const ring = ringNow() === ringAtStart ? ringAtStart : undefined
-    const observed = {
-      ...before,
-      key,
-      ring,
-      client: this.#client,
-      host: host.name,
-      endedAt: this.#world.cluster.time.now,
-    }
+    const observed = { ...before, key, ring, host: host.name, endedAt: end.at }
     const hasStarted = outcome !== null && !(isFailure(outcome) && rejectionOf(outcome))
     if (kind !== 'get' && hasStarted) key.writtenThrough.set(host.name, observed.endedAt)
     if (outcome === null) this.#observation.broken(kind, write, observed.endedAt)

@@ -156,12 +156,12 @@ export class KeyHistory {
   /** The number of operations in progress. */
   busy = 0
 
-  constructor(given: Pick<KeyHistory, 'bucket' | 'key' | 'partition' | 'settings'>) {
-    this.bucket = given.bucket
-    this.key = given.key
-    this.partition = given.partition
-    this.settings = given.settings
-    this.conflict = policyOf(given.settings).rule
+  constructor(bucket: string, key: string, partition: PartitionId, settings: BucketSettings) {
+    this.bucket = bucket
+    this.key = key
+    this.partition = partition
+    this.settings = settings
+    this.conflict = policyOf(settings).rule
   }
 
   get name(): string {
@@ -319,12 +319,7 @@ export class History {
     const name = `${bucket}/${key}`
     let known = this.keys.get(name)
     if (!known) {
-      known = new KeyHistory({
-        bucket,
-        key,
-        partition: this.#partitionOf(bucket, key),
-        settings: this.#settingsOf(bucket),
-      })
+      known = new KeyHistory(bucket, key, this.#partitionOf(bucket, key), this.#settingsOf(bucket))
       this.keys.set(name, known)
     }
     return known

@@ -56,10 +56,7 @@ export function ringsOf({ hosts }: SimulatedCluster): Ring[] {
 
 export function latestRing(cluster: SimulatedCluster): Ring | undefined {
   let latest: Ring | undefined
-  for (const { node } of cluster.hosts) {
-    const ring = node?.components?.membership.ring
-    if (ring && (latest === undefined || stepsTo(ring) > stepsTo(latest))) latest = ring
-  }
+  for (const ring of ringsOf(cluster)) if (latest === undefined || stepsTo(ring) > stepsTo(latest)) latest = ring
   return latest
 }
 

@@ -16,7 +16,6 @@ import type { KeyHistory, WriteRecord } from './history.ts'
 
 export interface Observed {
   readonly key: KeyHistory
-  readonly client: string
   /** The coordinator. */
   readonly host: string
   readonly startedAt: number

@@ -18,6 +18,7 @@ type Removal = 'delete' | 'clear' | 'both'
 
 const KEYS = ['r0', 'r1', 'r2', 'r3']
 const TIMEOUT_MS = 600
+const REQUEST = { bucket: RECYCLED, timeoutMs: TIMEOUT_MS }
 const ATTEMPTS_MAX = 8
 const PAUSE_MS = 300
 const POLL_MS = 50
@@ -141,7 +142,7 @@ export class DeletionFaultKind {
         const value = this.#ledger.beginWrite(key)
         const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(value) }
         const context = contexts.get(key)
-        const options = { bucket: RECYCLED, key, content, sloppy, timeoutMs: TIMEOUT_MS, ...(context && { context }) }
+        const options = { ...REQUEST, key, content, sloppy, ...(context && { context }) }
         const outcome = await operations.put(options)
         this.#context.world.trace(`${node.name} put "${value}" in ${key}: ${outcome.type}`)
         if (outcome.type !== 'stored') return
@@ -162,24 +163,12 @@ export class DeletionFaultKind {
       this.#ask(random.pick(hosts), async ({ operations }, { name }) => {
         const context = this.#oldContexts.get(key)
         const r = random.pick(['one', 'quorum'] as const)
-        const outcome = await operations.get({
-          bucket: RECYCLED,
-          key,
-          r,
-          timeoutMs: TIMEOUT_MS,
-          ...(context && { context }),
-        })
+        const outcome = await operations.get({ ...REQUEST, key, r, ...(context && { context }) })
         this.#ledger.checkRead(start, key, name, outcome, losses.isUntouched)
       }),
     )
     const listing = this.#ask(random.pick(hosts), async ({ operations }, { name }) => {
-      const page = await operations.list({
-        bucket: RECYCLED,
-        prefix: '',
-        limit: 10,
-        cursor: null,
-        timeoutMs: TIMEOUT_MS,
-      })
+      const page = await operations.list({ ...REQUEST, prefix: '', limit: 10, cursor: null })
       if (page.type === 'page') this.#ledger.checkListing(start, name, page.keys)
     })
     await Promise.all([...reads, listing])

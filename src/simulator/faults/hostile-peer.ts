@@ -14,10 +14,9 @@ import {
 import type { Connection } from '../../support/ports/transport.ts'
 import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { SeedPlan } from '../plans/seed-plan.ts'
-import type { Host, SimulatedCluster } from '../simulated-cluster.ts'
+import { type Host, PEER_PORT, type SimulatedCluster } from '../simulated-cluster.ts'
 import { SimulatedProcess } from '../machines/simulated-process.ts'
 
-const PEER_PORT = 7481
 const STAY_MS = 400
 const HEAD_BYTES = LENGTH_BYTES + CHECK_BYTES
 

@@ -158,9 +158,6 @@ function isAtRisk(storage: Storage, key: KeyHistory): boolean {
 }
 
 function heldAt(storage: Storage, key: KeyHistory): string {
-  return (
-    recordAt(storage, key)
-      ?.versions.map(({ dot }) => formatDot(dot))
-      .join() ?? ''
-  )
+  const versions = recordAt(storage, key)?.versions ?? []
+  return versions.map(({ dot }) => formatDot(dot)).join()
 }

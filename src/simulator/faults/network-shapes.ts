@@ -6,16 +6,8 @@ export type Cut = readonly [from: string, to: string]
 
 /** Cuts both directions between every host in `as` and every host in `bs`. */
 export function between(as: readonly string[], bs: readonly string[]): Cut[] {
-  return as.flatMap((a) =>
-    bs.flatMap((b): Cut[] =>
-      a === b
-        ? []
-        : [
-            [a, b],
-            [b, a],
-          ],
-    ),
-  )
+  const outward = as.flatMap((a) => bs.filter((b) => b !== a).map((b): Cut => [a, b]))
+  return outward.flatMap((cut): Cut[] => [cut, [cut[1], cut[0]]])
 }
 
 export function isolate(random: SeededRandom, hosts: readonly string[]): Cut[] {

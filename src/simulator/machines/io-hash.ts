@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 
 export class IoHash {
-  #value = 0
+  value = 0
 
   /** `channel` is a connection label or a file name. Returns the checksum of `bytes` alone. */
   add(atMs: number, channel: string, bytes: Uint8Array): number {
@@ -17,13 +17,9 @@ export class IoHash {
     return checksum
   }
 
-  get value(): number {
-    return this.#value
-  }
-
   /** One step of FNV-1a, on the low 32 bits of `word`. */
   #mix(word: number): void {
-    this.#value = Math.imul(this.#value ^ word, 0x01000193)
+    this.value = Math.imul(this.value ^ word, 0x01000193)
   }
 }
 

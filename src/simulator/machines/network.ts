@@ -9,13 +9,7 @@ import type { SeededRandom } from './seeded-random.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-clock.ts'
 import { type Latency, Route } from './route.ts'
-import {
-  type Delivery,
-  type NetworkCounters,
-  type NetworkFaults,
-  SimulatedConnection,
-  type WireNetwork,
-} from './wire.ts'
+import { type Delivery, type NetworkFaults, NO_NETWORK_EFFECTS, SimulatedConnection, type WireNetwork } from './wire.ts'
 
 export const NO_NETWORK_FAULTS: NetworkFaults = {
   dropFrame: 0,
@@ -47,13 +41,7 @@ export class SimulatedNetwork implements WireNetwork {
   readonly trace: (event: string) => void
   /** Observes each delivery just before the receiver gets it. */
   onDelivered: ((delivery: Delivery) => void) | null = null
-  readonly counters: NetworkCounters = {
-    framesDropped: 0,
-    framesDuplicated: 0,
-    framesReordered: 0,
-    resets: 0,
-    refused: 0,
-  }
+  readonly counters = { ...NO_NETWORK_EFFECTS }
   /** Covers every delivery. */
   readonly ioHash: IoHash = new IoHash()
   faults: NetworkFaults = NO_NETWORK_FAULTS

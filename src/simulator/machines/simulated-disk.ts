@@ -32,18 +32,6 @@ export const NO_DISK_FAULTS: DiskFaults = {
   walMs: 0,
 }
 
-export interface DiskCounters {
-  tornFiles: number
-  lostNames: number
-  bitRot: number
-  misdirectedWrites: number
-  syncErrors: number
-  readErrors: number
-  full: number
-  wipes: number
-  rollbacks: number
-}
-
 export interface DiskOptions {
   readonly random: SeededRandom
   readonly trace?: (event: string) => void
@@ -64,7 +52,7 @@ type NameChange = (names: Map<string, SimulatedFile>) => void
 export class SimulatedDisk {
   /** Whether the files descend from a backup that `rollBack` has restored. */
   isRolledBack = false
-  readonly counters: DiskCounters = {
+  readonly counters = {
     tornFiles: 0,
     lostNames: 0,
     bitRot: 0,

@@ -33,7 +33,7 @@ export class SimulatedProcess {
   constructor(time: VirtualTime, name: string, settings: ClockSettings = {}) {
     this.name = name
     this.#time = time
-    this.clock = new SimulatedClock(time, this, settings)
+    this.clock = new SimulatedClock(this, settings)
   }
 
   /** True time. */
@@ -114,19 +114,17 @@ export class SimulatedProcess {
 }
 
 class SimulatedClock implements Clock {
-  readonly #time: VirtualTime
   readonly #process: SimulatedProcess
   #offsetMs: number
   readonly #rate: number
   /** The true time at which the clock started, and from which it drifts. */
   readonly #startedAt: number
 
-  constructor(time: VirtualTime, process: SimulatedProcess, settings: ClockSettings) {
-    this.#time = time
+  constructor(process: SimulatedProcess, settings: ClockSettings) {
     this.#process = process
     this.#offsetMs = settings.offsetMs ?? 0
     this.#rate = 1 + (settings.drift ?? 0)
-    this.#startedAt = time.now
+    this.#startedAt = process.now
   }
 
   now(): number {
@@ -134,7 +132,7 @@ class SimulatedClock implements Clock {
   }
 
   monotonic(): number {
-    return this.#startedAt + (this.#time.now - this.#startedAt) * this.#rate
+    return this.#startedAt + (this.#process.now - this.#startedAt) * this.#rate
   }
 
   after(delayMs: number, callback: () => void): Timer {

@@ -23,10 +23,11 @@ const bugs: unknown[] = []
 onBug((bug) => bugs.push(bug))
 
 export class VirtualTime {
+  /** Events run so far. */
+  events = 0
   #bugsSeen = bugs.length
   #now = 0
   #order = 0
-  #events = 0
   #running = false
   #stamp = 0
   readonly #heap: Event[] = []
@@ -43,11 +44,6 @@ export class VirtualTime {
   stamp(): number {
     this.#stamp = Math.max(this.#now, this.#stamp + 1e-6)
     return this.#stamp
-  }
-
-  /** Events run so far. */
-  get events(): number {
-    return this.#events
   }
 
   get idle(): boolean {
@@ -80,8 +76,8 @@ export class VirtualTime {
    * itself.
    */
   async runUntilIdle(eventsMax: number = 10_000_000): Promise<void> {
-    const last = this.#events + eventsMax
-    await this.#run(() => this.#events >= last, Infinity)
+    const last = this.events + eventsMax
+    await this.#run(() => this.events >= last, Infinity)
     if (!this.idle) throw new Error('the simulation did not become idle')
   }
 
@@ -147,7 +143,7 @@ export class VirtualTime {
     if (event === undefined || event.at > until) return false
     this.#pop()
     this.#now = event.at
-    this.#events++
+    this.events++
     const run = event.run
     event.run = null
     run?.()

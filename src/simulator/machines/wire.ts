@@ -31,13 +31,7 @@ export interface NetworkFaults {
   readonly delayMsMax: number
 }
 
-export interface NetworkCounters {
-  framesDropped: number
-  framesDuplicated: number
-  framesReordered: number
-  resets: number
-  refused: number
-}
+export const NO_NETWORK_EFFECTS = { framesDropped: 0, framesDuplicated: 0, framesReordered: 0, resets: 0, refused: 0 }
 
 export interface Delivery {
   readonly from: string
@@ -53,7 +47,7 @@ export interface Delivery {
 export interface WireNetwork {
   readonly time: VirtualTime
   readonly faults: NetworkFaults
-  readonly counters: NetworkCounters
+  readonly counters: typeof NO_NETWORK_EFFECTS
   readonly ioHash: IoHash
   readonly trace: (event: string) => void
   readonly onDelivered: ((delivery: Delivery) => void) | null
@@ -77,6 +71,7 @@ export class SimulatedConnection implements Connection {
   openedAt = 0
   /** Each write of either end counts as one TLS record. */
   records = 0
+  pendingBytes = 0
   onData: (bytes: Uint8Array) => void = () => {}
   onDrain: () => void = () => {}
   onClose: (error?: Error) => void = () => {}
@@ -85,7 +80,6 @@ export class SimulatedConnection implements Connection {
   readonly label: string
   readonly #inbox: InFlight[] = []
   #lastDueAt = 0
-  #pendingBytes = 0
   #full = false
   #paused = false
   #open = true
@@ -106,10 +100,6 @@ export class SimulatedConnection implements Connection {
     process.open.connections++
   }
 
-  get pendingBytes(): number {
-    return this.#pendingBytes
-  }
-
   write(bytes: Uint8Array): boolean {
     if (!this.#open || this.#silent || !this.#process.alive) return false
     if (bytes.length === 0) return !this.#full
@@ -128,7 +118,7 @@ export class SimulatedConnection implements Connection {
     if (wholeFrames && faults.dropFrame + faults.duplicateFrame + faults.reorderFrame > 0) this.#sendFrames(bytes)
     else if (this.route.random.chance(faults.fragment ?? 0)) this.#sendPieces(bytes)
     else this.#send(this.#maybeCorrupted(bytes))
-    if (this.#pendingBytes > HIGH_WATER_BYTES) this.#full = true
+    if (this.pendingBytes > HIGH_WATER_BYTES) this.#full = true
     return !this.#full
   }
 
@@ -224,7 +214,7 @@ export class SimulatedConnection implements Connection {
   }
 
   #send(bytes: Uint8Array): void {
-    this.#pendingBytes += bytes.length
+    this.pendingBytes += bytes.length
     this.peer.#arrive({ sentAt: this.#network.time.now, dueAt: this.#dueAt(bytes.length), bytes, error: undefined })
   }
 
@@ -258,8 +248,8 @@ export class SimulatedConnection implements Connection {
   }
 
   #drained(bytes: number): void {
-    this.#pendingBytes -= bytes
-    if (!this.#full || this.#pendingBytes > HIGH_WATER_BYTES / 2) return
+    this.pendingBytes -= bytes
+    if (!this.#full || this.pendingBytes > HIGH_WATER_BYTES / 2) return
     this.#full = false
     this.#process.after(0, () => {
       if (this.#open) this.onDrain()

@@ -123,22 +123,7 @@ const STRAIN_KINDS = ['slow-member', 'filling-disks', 'machine-crash', 'machine-
 /** Added by `full-plan.ts`. */
 export const UNSENT_KINDS = ['pause-before-send', 'kill-before-send'] as const
 
-export type FaultKind = (
-  | typeof UNSENT_KINDS
-  | typeof STRAIN_KINDS
-  | typeof FAULT_KINDS
-  | typeof EVICTION_KINDS
-  | typeof VOLATILE_KINDS
-  | typeof MEMBER_KINDS
-  | typeof REMOVAL_KINDS
-  | typeof BUCKET_KINDS
-  | typeof DELETION_KINDS
-  | typeof CLOCK_KINDS
-  | typeof VALUE_KINDS
-  | typeof VALUE_DAMAGE_KINDS
-)[number]
-
-export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
+export const EVERY_FAULT_KIND = [
   ...FAULT_KINDS,
   ...STRAIN_KINDS,
   ...UNSENT_KINDS,
@@ -151,7 +136,9 @@ export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
   ...VOLATILE_KINDS,
   ...VALUE_KINDS,
   ...VALUE_DAMAGE_KINDS,
-])
+] as const
+
+export type FaultKind = (typeof EVERY_FAULT_KIND)[number]
 
 /** Faults that destroy copies. At most W − 1 of them occur between two completed repairs. */
 const DESTRUCTIVE: ReadonlySet<FaultKind> = new Set([
@@ -212,9 +199,9 @@ export interface SeedPlan {
   readonly faultsMin: number
   /** How many disks, or diskless processes, may be lost at a time. */
   readonly lossesMax: number
-  /** The largest offset of a wall clock from true time, in either direction. */
   /** Whether the nodes run with `--remove-after`. By default they do if a fault removes members. */
   readonly removesDeadHosts?: boolean
+  /** The largest offset of a wall clock from true time, in either direction. */
   readonly clockOffsetMsMax: number
   /** Replaces the bound on the replies that a node awaits from one peer (G14). */
   readonly inFlightMax?: number
@@ -398,9 +385,7 @@ function bucketsOf(
     buckets.push({ name: 'volatile', settings: { ...DEFAULT_BUCKET, durability: 'memory', sloppy }, keys: keys('m') })
   }
   const caching = random.fork('local cache')
-  for (const [i, bucket] of buckets.entries())
-    buckets[i] = { ...bucket, settings: { ...bucket.settings, localCacheMs: caching.pick([0, 30, 1000]) } }
-  return buckets
+  return buckets.map((one) => ({ ...one, settings: { ...one.settings, localCacheMs: caching.pick([0, 30, 1000]) } }))
 }
 
 /** Two seeds in five get a bucket with eviction. Its budget holds a few values, or is whatever the other buckets leave. */

@@ -4,7 +4,9 @@
 import type { ValueStats } from '../../dynamo/storage/values/value-store.ts'
 import { storagesSince } from '../evidence/holdings.ts'
 import type { SimulatedCluster } from '../simulated-cluster.ts'
-import type { DiskCounters } from '../machines/simulated-disk.ts'
+import type { SimulatedDisk } from '../machines/simulated-disk.ts'
+
+type DiskCounter = keyof SimulatedDisk['counters']
 
 /** How often each effect has occurred, keyed by its label in the report. */
 export function effectsIn({ everyHost, network }: SimulatedCluster): Record<string, number> {
@@ -12,7 +14,7 @@ export function effectsIn({ everyHost, network }: SimulatedCluster): Record<stri
   const disks = hosts.map(({ disk }) => disk.counters)
   const runs = hosts.flatMap((host) => storagesSince(host, 0)).map(({ status }) => status.valueStats)
   const ofValues = (what: keyof ValueStats): number => runs.reduce((sum, stats) => sum + stats[what], 0)
-  const onDisks = (what: keyof DiskCounters): number => disks.reduce((sum, counters) => sum + counters[what], 0)
+  const onDisks = (what: DiskCounter): number => disks.reduce((sum, counters) => sum + counters[what], 0)
   return {
     'bits flipped on disks': onDisks('bitRot'),
     'connections refused': network.counters.refused,

@@ -3,7 +3,7 @@
 
 import type { Deleted, Found, NotFound, Stored } from '../../dynamo/coordinator/operations.ts'
 import { invariant } from '../../errors.ts'
-import { faultOfRead } from '../checkers/causality/retried-writes.ts'
+import { faultOfRead, type SequentialWrites } from '../checkers/causality/retried-writes.ts'
 import { interruptBeforeSend, killUnsent, pauseUnsent } from '../faults/unsent-writes.ts'
 import type { SeededRandom } from '../machines/seeded-random.ts'
 import { wait } from '../machines/virtual-clock.ts'
@@ -66,8 +66,7 @@ export class Story {
   /** The values of the writes that may have been applied, and of those that were reported as not applied. */
   readonly #values: (string | null)[] = []
   readonly #refused: (string | null)[] = []
-  readonly #conflict: 'siblings' | 'lww'
-  readonly #mayEvict: boolean
+  readonly #bucket: Pick<SequentialWrites, 'conflict' | 'mayEvict'>
   /** Whether some write, and the last one that may have been applied, has failed as `unknown`. */
   #hasDoubt = false
   #isLastInDoubt = false
@@ -82,8 +81,7 @@ export class Story {
     invariant(node !== null, 'a host that serves has a node')
     const { settings } = node.getBucket(bucket)
     this.#client = new RetryingClient(stage, node, script.target, script.client)
-    this.#conflict = settings.conflict === 'lww' ? 'lww' : 'siblings'
-    this.#mayEvict = settings.eviction === true
+    this.#bucket = { conflict: settings.conflict === 'lww' ? 'lww' : 'siblings', mayEvict: settings.eviction === true }
   }
 
   async begin(): Promise<void> {
@@ -116,7 +114,7 @@ export class Story {
   ): Promise<Stored | Deleted | null> {
     if (this.excuse) return null
     const value = step === 'set' ? `value-${this.#values.length + this.#refused.length + 1}` : null
-    const context = this.#context ?? (this.#conflict === 'siblings' ? 'latest' : undefined)
+    const context = this.#context ?? (this.#bucket.conflict === 'siblings' ? 'latest' : undefined)
     const outcome = await this.#client.write({ value, context, route, delaysMs, isCutOff })
     if (outcome === 'not-applied') this.#refused.push(value)
     else this.#values.push(value)
@@ -144,10 +142,7 @@ export class Story {
     if (this.excuse || read?.receipt.guarantee !== 'strict') return false
     const versions = read.type === 'found' ? read.versions : []
     const shown = versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString())
-    const fault = faultOfRead(
-      { conflict: this.#conflict, mayEvict: this.#mayEvict, values: this.#values, refused: this.#refused },
-      shown,
-    )
+    const fault = faultOfRead({ ...this.#bucket, values: this.#values, refused: this.#refused }, shown)
     if (fault) this.faults.push(fault)
     return true
   }

@@ -70,16 +70,11 @@ function largestShareIn(sizes: readonly number[], copies: number): number {
   return largest
 }
 
-/** The fraction of all items that the fullest node stores. */
-export function largestShare(fleet: Fleet): number {
-  return largestShareWithout(fleet, 0)
-}
-
 /**
- * The largest share after up to `lost` nodes are removed and their replicas have moved to the remaining nodes. Replicas
- * stay spread across the zones that remain.
+ * The fraction of all items that the fullest node stores, after up to `lost` nodes are removed and their replicas have
+ * moved to the remaining nodes. Replicas stay spread across the zones that remain.
  */
-export function largestShareWithout(fleet: Fleet, lost: number): number {
+export function largestShare(fleet: Fleet, lost: number = 0): number {
   const sizes = Array.from({ length: fleet.zones }, (_, zone) => Math.ceil((fleet.nodes - zone) / fleet.zones))
   const remaining = remainders(sizes, Math.min(lost, fleet.nodes - 1))
   return Math.max(...remaining.map((left) => largestShareIn(left, fleet.copies)))
@@ -121,7 +116,7 @@ export function loadOf(
 ): (demand: Demand) => FleetLoad {
   const { safety, costModel, isDurable, eviction, hotKey, coreSpeed = 1 } = params
   const share = largestShare(fleet)
-  const shareAfter = largestShareWithout(fleet, safety.loseNodes)
+  const shareAfter = largestShare(fleet, safety.loseNodes)
   const placement = placementOf(fleet, safety)
   // A node's part of the requests is proportional to its share of the data.
   const part = (share * fleet.nodes) / Math.min(fleet.copies, fleet.nodes) / placement.serving

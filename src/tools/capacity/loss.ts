@@ -4,7 +4,7 @@
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { DISK_HINT_SHARE_MAX, keysOf, residentBytesOf } from './disk-values.ts'
 import { HINT_SHARE_MAX } from './eviction.ts'
-import { largestShare, largestShareWithout, PARTITIONS, waitingItems } from './fleet.ts'
+import { largestShare, PARTITIONS, waitingItems } from './fleet.ts'
 import { HINT_BYTES_MAX, processBudget } from './machine.ts'
 import { costFor } from './measured.ts'
 import type { CapacityPlan, CapacityQuery } from './plan.ts'
@@ -58,7 +58,7 @@ export function lossOfOne({ fleet, demand, limits, cache, diskValues }: Capacity
   const { costModel, isDurable, safety } = query
   const { itemBytes } = demand
   const share = largestShare(fleet)
-  const shareAfter = largestShareWithout(fleet, 1)
+  const shareAfter = largestShare(fleet, 1)
   const stored = cache?.items ?? demand.items
   const held = share * stored
   const inMemory = diskValues ? keysOf(demand) : demand

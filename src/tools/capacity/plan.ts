@@ -4,7 +4,7 @@
 
 import { type Demand, demandIn, type UseCase } from './demand.ts'
 import { type CacheFit, cacheFitOf } from './eviction.ts'
-import { type Fleet, type FleetLoad, largestShareWithout, loadOf, type FleetParams, placementOf } from './fleet.ts'
+import { type Fleet, type FleetLoad, largestShare, loadOf, type FleetParams, placementOf } from './fleet.ts'
 import { hotKeyRates, type HotKeyRates, hotWriteCost } from './hot-key.ts'
 import { limitsOf, type Machine, type NodeLoad } from './machine.ts'
 import { copiesFor, ringMembersOf, keepsQuorums } from './safety.ts'
@@ -95,9 +95,7 @@ function checked(query: CapacityQuery, fleet: Fleet): CapacityPlan {
     fits: share <= 1,
     keepsQuorums: keepsQuorums(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies, query.safety),
     monthsLeft: monthsLeft(supports(query, fleet)),
-    cache: eviction
-      ? cacheFitOf(demand, largestShareWithout(fleet, safety.loseNodes), limits.memoryBytes, costModel)
-      : null,
+    cache: eviction ? cacheFitOf(demand, largestShare(fleet, safety.loseNodes), limits.memoryBytes, costModel) : null,
     hotKey: hotKey ? hotKeyRates(hotKey, demand, placementOf(fleet, safety)) : null,
   }
 }

@@ -164,6 +164,6 @@ function around(
   host: string | undefined,
   begun: Begun,
   endedAt: number | undefined,
-): Begun & Pick<ObservedRead, 'key' | 'client' | 'host' | 'endedAt'> {
-  return { ...begun, key: scene.key, client: 'c0', host: host ?? 'node-0', endedAt: endedAt ?? begun.startedAt + 1 }
+): Begun & Pick<ObservedRead, 'key' | 'host' | 'endedAt'> {
+  return { ...begun, key: scene.key, host: host ?? 'node-0', endedAt: endedAt ?? begun.startedAt + 1 }
 }

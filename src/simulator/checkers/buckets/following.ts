@@ -11,7 +11,7 @@ import type { KeyHistory } from '../../evidence/history.ts'
 import { WALL_EPOCH_MS } from '../../machines/simulated-process.ts'
 import type { World } from '../../world.ts'
 import { expirySlackMs } from '../causality/expiry.ts'
-import { describe, judge } from '../inclusion.ts'
+import { answerOf, describe, judge } from '../inclusion.ts'
 import { lossOf } from '../excuses.ts'
 
 type State = Found | NotFound
@@ -128,12 +128,7 @@ export class FollowerCopy {
     const world = this.#world
     if (!world.isWatched) return
     const { strict = DotSet.empty(), reported = DotSet.empty() } = start.keys.get(key) ?? {}
-    const answer = {
-      versions: state?.type === 'found' ? state.versions : [],
-      seen: state?.context ? key.seenBy(state.context) : null,
-      startedAt: start.at,
-      endedAt: world.cluster.time.now,
-    }
+    const answer = answerOf(key, state, start.at, world.cluster.time.now)
     const { missing, risen } = judge(key, strict.union(shown), answer, expirySlackMs(world), reported)
     for (const write of missing) this.#violate(key.key, `${what} misses ${describe(write)}`)
     for (const { version, by } of risen)

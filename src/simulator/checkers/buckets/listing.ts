@@ -22,9 +22,7 @@ export function expectListed(world: World, bucket: string): ListExpectation[] {
     const calm = key.writes.every((write) => write.fate === 'acknowledged' && write.open === 0 && write.ttlMs === null)
     const safe = key.conflict === 'siblings' || key.writes.every((write) => write.kind === 'put')
     if (!calm || !safe) return []
-    const live = key.writes.some(
-      (write) => write.kind === 'put' && write.isIn(key.strict) && !key.writes.some((other) => other.covers(write)),
-    )
+    const live = key.writes.some((write) => stays(key, write))
     return live ? [{ key, writes: key.writes.length }] : []
   })
 }

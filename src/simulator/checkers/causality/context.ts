@@ -9,19 +9,14 @@ import type { KeyHistory, WriteRecord } from '../../evidence/history.ts'
 import type { ObservedRead, ObservedWrite } from '../../evidence/observed-operation.ts'
 import type { World } from '../../world.ts'
 import { expirySlackMs } from './expiry.ts'
-import { describe, judge } from '../inclusion.ts'
+import { answerOf, describe, judge } from '../inclusion.ts'
 import { lossOf } from '../excuses.ts'
 
 export function checkContextReached(world: World, read: ObservedRead): void {
   const { key, outcome, options } = read
   if (!options.context || !world.violations.judges('G8 reads with a context', lossOf(world, key, read.startedAt)))
     return
-  const answer = {
-    versions: outcome.type === 'found' ? outcome.versions : [],
-    seen: key.seenBy(outcome.context),
-    startedAt: read.startedAt,
-    endedAt: read.endedAt,
-  }
+  const answer = answerOf(key, outcome, read.startedAt, read.endedAt)
   const { missing, risen } = judge(key, key.seenBy(options.context), answer, expirySlackMs(world))
   const what = `a read of ${key.name} through ${read.host} with a context`
   for (const write of missing)

@@ -9,29 +9,22 @@ import type { ObservedRead, ObservedWrite } from '../../evidence/observed-operat
 import type { KeyHistory } from '../../evidence/history.ts'
 import { isMovingSince, type World } from '../../world.ts'
 import { expirySlackMs } from './expiry.ts'
-import { describe, judge } from '../inclusion.ts'
+import { answerOf, describe, judge } from '../inclusion.ts'
 import { lossOf } from '../excuses.ts'
 
 const CHECKER = 'G4 and G9 freshness'
 
 export function checkFreshness(world: World, read: ObservedRead): void {
-  const { key, outcome } = read
+  const { key, outcome, strictAtStart, reportedAtStart } = read
   const isStrict = outcome.receipt.guarantee === 'strict'
   if (!isStrict && !overlapsWrites(world, read)) return
-  const seen = outcome.context ? key.seenBy(outcome.context) : null
+  const answer = answerOf(key, outcome, read.startedAt, read.endedAt)
+  const { seen } = answer
   const loss = lossOf(world, key, read.startedAt)
   const isTrusted = !loss
   if (loss) world.violations.judges(CHECKER, loss)
   if (isTrusted) {
-    const versions = outcome.type === 'found' ? outcome.versions : []
-    const answer = { versions, seen, startedAt: read.startedAt, endedAt: read.endedAt }
-    const { missing, risen, isLate } = judge(
-      key,
-      read.strictAtStart,
-      answer,
-      expirySlackMs(world),
-      read.reportedAtStart,
-    )
+    const { missing, risen, isLate } = judge(key, strictAtStart, answer, expirySlackMs(world), reportedAtStart)
     world.violations.judges(CHECKER, isLate === true && 'an lww write may have followed a purge')
     const what = `a ${isStrict ? 'strict' : 'quorum'} read of ${key.name} through ${read.host} (${read.startedAt.toFixed(1)}–${read.endedAt.toFixed(1)})`
     const { eviction } = key.settings
@@ -46,13 +39,10 @@ export function checkFreshness(world: World, read: ObservedRead): void {
   if (!isStrict) return
   // A context that the client supplied may come from a non-strict operation, so in that case only the shown versions
   // are joined.
-  if (outcome.type === 'found') {
-    for (const version of outcome.versions.map((one) => key.asWritten(one))) {
-      const { dot } = version
-      noteArrivals(key, DotSet.of(dot), read.endedAt)
-      key.strict.add(dot)
-      key.reported.add(dot)
-    }
+  for (const { dot } of answer.versions.map((one) => key.asWritten(one))) {
+    noteArrivals(key, DotSet.of(dot), read.endedAt)
+    key.strict.add(dot)
+    key.reported.add(dot)
   }
   if (seen && isTrusted && !read.options.context) {
     noteArrivals(key, seen, read.endedAt)

@@ -117,7 +117,7 @@ function suffice({ cluster, plan }: World, failure: ObservedFailure, members: re
   })
 }
 
-function quorumOf(asked: Level | undefined, byDefault: Level, n: number): number {
+export function quorumOf(asked: Level | undefined, byDefault: Level, n: number): number {
   const quorum = asked === undefined ? effectiveQuorum(byDefault, n) : resolveQuorum(asked, n)
   return quorum === 'bad-quorum' ? Infinity : quorum
 }

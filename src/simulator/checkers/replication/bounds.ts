@@ -38,7 +38,7 @@ export function checkBounds(world: World): void {
     const peers = Math.max(2, cluster.hosts.length, components.membership.peers.length) - 1
     if (connections > CONNECTIONS_MAX * peers && !process?.paused)
       violations.add('G14', `${name} has ${connections} connections open`)
-    const { hints, partitions } = { hints: components.storage.hints, partitions: components.storage.partitions() }
+    const { hints } = components.storage
     // Corruption can erase the record of a delivery and so bring hints back. The node then exceeds the quota until it
     // has delivered them again.
     if (hints.bytes > plan.hintBytesMax && disk.corruptions === 0)
@@ -52,7 +52,7 @@ export function checkBounds(world: World): void {
       if (link.inFlight > (plan.inFlightMax ?? IN_FLIGHT_MAX))
         violations.add('G14', `${name} awaits ${link.inFlight} replies from ${link.member}`)
     }
-    for (const partition of partitions) {
+    for (const partition of components.storage.partitions()) {
       const intervals = components.storage.clockOf(partition).intervalCount
       if (intervals > CLOCK_INTERVALS_MAX)
         violations.add('G14', `${name}'s clock of partition ${partition} has ${intervals} intervals`)

@@ -8,7 +8,7 @@ import { type Dot, formatDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import { REPLICAS_MAX } from '../../../core/ring/partition.ts'
 import type { Storage } from '../../../dynamo/storage/storage.ts'
-import { hintHolds, primaryKnows, primariesOf, recordAt, storageOf } from '../../evidence/holdings.ts'
+import { hintHolds, primaryKnows, primariesOf, recordAt, ringsOf, storageOf } from '../../evidence/holdings.ts'
 import type { KeyHistory, WriteRecord } from '../../evidence/history.ts'
 import type { ObservedWrite } from '../../evidence/observed-operation.ts'
 import type { Host, SimulatedCluster } from '../../simulated-cluster.ts'
@@ -125,9 +125,8 @@ export class Copies {
 }
 
 /** The lowest number of fully streamed members that any running node knows of. */
-function membersOf({ hosts }: SimulatedCluster): number {
-  const rings = hosts.flatMap(({ node }) => node?.components?.membership.ring ?? [])
-  return Math.min(...rings.map((ring) => ring.effectiveN(REPLICAS_MAX)))
+function membersOf(cluster: SimulatedCluster): number {
+  return Math.min(...ringsOf(cluster).map((ring) => ring.effectiveN(REPLICAS_MAX)))
 }
 
 /** The number of the host's latest run, negated if that run has ended. */

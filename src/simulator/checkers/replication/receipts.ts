@@ -13,12 +13,13 @@
 import { type Dot, formatDot } from '../../../core/causality/dot.ts'
 import type { ExplainEntry, Receipt } from '../../../dynamo/coordinator/operations.ts'
 import { strictPrimariesNeeded } from '../../../core/quorum/guarantee.ts'
-import { effectiveQuorum, resolveQuorum } from '../../../core/quorum/level.ts'
+import { effectiveQuorum } from '../../../core/quorum/level.ts'
 import { counted } from '../../reports/describe.ts'
 import { primaryKnows, primariesOf, storagesSince } from '../../evidence/holdings.ts'
 import type { ObservedRead, ObservedWrite } from '../../evidence/observed-operation.ts'
 import { isMovingSince, type World } from '../../world.ts'
 import { lossOf } from '../excuses.ts'
+import { quorumOf } from './availability.ts'
 
 const ANSWERED: ReadonlySet<string> = new Set(['answered', 'same', 'empty'])
 const WRITTEN: ReadonlySet<string> = new Set(['stored', 'already'])
@@ -59,10 +60,7 @@ export function checkReadReceipt(world: World, read: ObservedRead): void {
       'G7',
       `a ${receipt.guarantee} read of ${key.name} through ${read.host} ${what}: ${text(receipt)}`,
     )
-  const r =
-    options.r === undefined
-      ? effectiveQuorum(key.settings.r, primaries.length)
-      : resolveQuorum(options.r, primaries.length)
+  const r = quorumOf(options.r, key.settings.r, primaries.length)
   if (!isMoving && (receipt.n !== primaries.length || receipt.required !== r))
     report(`had n=${primaries.length} and R=${r}`)
   if (receipt.replied < receipt.required) report('counts fewer than R')
@@ -105,10 +103,7 @@ export function checkWriteReceipt(world: World, observed: ObservedWrite): void {
       'G7',
       `a ${receipt.guarantee} ${outcome.type} of ${key.name} (${write?.id ?? '?'}, ${formatDot(dot)}) through ${observed.host} ${what}: ${text(receipt)}`,
     )
-  const w =
-    options.w === undefined
-      ? effectiveQuorum(key.settings.w, primaries.length)
-      : resolveQuorum(options.w, primaries.length)
+  const w = quorumOf(options.w, key.settings.w, primaries.length)
   if (!isMoving && (receipt.n !== primaries.length || receipt.required !== w))
     report(`had n=${primaries.length} and W=${w}`)
   if (receipt.replied < receipt.required) report('counts fewer than W')

@@ -181,19 +181,16 @@ function hotKeyOf({ hotReads = 0, hotWrites = 0, localCache = 0 }: CapacityFlags
 /** Returns the options that were defaulted from the use case, in command-line syntax. */
 export function usualOptions(flags: CapacityFlags): string {
   const { items, valueBytes, writes, reads, lifetimeSeconds } = USE_CASES[flags.useCase]
-  const expiry = lifetimeSeconds === null ? [] : [['--expire-after', flags.expireAfter, `${lifetimeSeconds / 60}min`]]
   const options = [
-    ...(items === null ? [] : [['--items', flags.items, items]]),
-    ...[
-      ['--value-size', flags.valueSize, valueBytes],
-      ['--writes', flags.writes, writes],
-      ['--reads', flags.reads, reads],
-    ],
-    ...expiry,
-    ...(fitsAllByDefault(flags) ? [['--fit', flags.fit, '100%']] : []),
+    ['--items', flags.items, items],
+    ['--value-size', flags.valueSize, valueBytes],
+    ['--writes', flags.writes, writes],
+    ['--reads', flags.reads, reads],
+    ['--expire-after', flags.expireAfter, lifetimeSeconds === null ? null : `${lifetimeSeconds / 60}min`],
+    ['--fit', flags.fit, fitsAllByDefault(flags) ? '100%' : null],
   ]
   return options
-    .filter(([, given]) => given === undefined)
+    .filter(([, given, usual]) => given === undefined && usual !== null)
     .map(([name, , value]) => `${name} ${value}`)
     .join(' ')
 }
