@@ -8,6 +8,7 @@ import type { BucketSettings } from '../../../src/core/membership/bucket-setting
 import { ask, type Request } from '../../../src/simulator/clients/ask.ts'
 import { RECYCLED } from '../../../src/simulator/checkers/buckets/bucket-deletion.ts'
 import { RolloverLedger } from '../checkers/buckets/rollovers.ts'
+import { cut } from '../../../src/simulator/faults/network-faults.ts'
 import { between, type Cut, isolate, split } from '../../../src/simulator/faults/network-shapes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../../../src/simulator/run.ts'
 import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
@@ -165,7 +166,7 @@ class Workload {
   }
 
   #cut(cuts: readonly Cut[], durationMs: number): Promise<void> {
-    return this.#stage.faults.network.cut('split', () => cuts, durationMs)
+    return cut(this.#stage.faults.context, 'split', () => cuts, durationMs)
   }
 
   #wait(ms: number): Promise<void> {

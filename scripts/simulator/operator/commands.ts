@@ -4,6 +4,7 @@
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
 import type { Change } from '../../../src/core/membership/changes.ts'
 import type { MembersOutcome } from '../../../src/server/node/api.ts'
+import { cut } from '../../../src/simulator/faults/network-faults.ts'
 import { between } from '../../../src/simulator/faults/network-shapes.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { tally } from '../../../src/simulator/world.ts'
@@ -312,7 +313,7 @@ export class CarelessOperator {
   #isolate(alone: Host, durationMs: number = ISOLATION_MS): Promise<void> {
     const { world, stage } = this.#desk
     const rest = world.cluster.hosts.filter((host) => host !== alone).map(({ name }) => name)
-    return stage.faults.network.cut('isolate', () => between([alone.name], rest), durationMs)
+    return cut(stage.faults.context, 'isolate', () => between([alone.name], rest), durationMs)
   }
 
   #change(change: Change, through: Host | undefined = this.#desk.anyServing()): Promise<MembersOutcome | null> {

@@ -224,7 +224,7 @@ export class Client {
     const repeated = this.#repeatable.length > 0 && this.#random.chance(0.12)
     const key = repeated ? this.#random.pick(this.#repeatable).key : this.#world.history.of(bucket.name, name)
     const carries = this.#strategy === 'session' || this.#random.chance(0.25)
-    const context = carries ? this.#memory.contextOf(key) : null
+    const context = carries ? this.#memory.of(key).context : null
     const through = coordinator ?? this.#coordinator()
     if (!through || key.quiet) return
     await this.#requests.get(key, { ...this.#options(key), ...(context && { context }) }, through)
@@ -243,7 +243,7 @@ export class Client {
     if (!through) return
     const r = key.settings.localCacheMs > 0 && random.chance(0.6) ? 1 : 'quorum'
     const read = async (afterMs: number): Promise<void> => {
-      const context = random.chance(0.25) ? this.#memory.contextOf(key) : null
+      const context = random.chance(0.25) ? this.#memory.of(key).context : null
       const timeoutMs = random.chance(0.8) ? 1000 : random.pick([120, 2500])
       const options = { bucket: key.bucket, key: key.key, r, timeoutMs, explain: random.chance(0.1) } as const
       await wait(cluster.time, afterMs)
@@ -282,7 +282,7 @@ export class Client {
       if (!random.chance(own.includes(key.key) ? writeRate : writeRate / 8))
         return this.#requests.get(key, options, host)
       if (random.chance(0.1)) return this.#requests.delete(key, options, host)
-      const context = ignoresContext ? null : this.#memory.contextOf(key)
+      const context = ignoresContext ? null : this.#memory.of(key).context
       const ttlMs = this.#lifetimeMs(0.2)
       const given = { ...(context && { context }), ...(ttlMs !== undefined && { ttlMs }) }
       return this.#requests.put(this.#newPut(key, given, shared), host)
@@ -379,7 +379,7 @@ export class Client {
     const random = this.#random
     const key = history.of(bucket.name, name)
     if (random.chance(0.7)) await this.#get(bucket, name)
-    const etag = this.#memory.etagOf(key)
+    const { etag } = this.#memory.of(key)
     const precondition =
       etag === null
         ? ({ type: 'none' } as const)

@@ -7,9 +7,11 @@ import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { ContextStrategy } from '../plans/seed-plan.ts'
 
 interface Remembered {
+  /** The latest context. */
   context: CausalContext | null
   /** Earlier contexts, for the `stale` strategy. */
   readonly earlier: CausalContext[]
+  /** The ETag of the last read, or null if that read found nothing. */
   etag: string | null
 }
 
@@ -23,19 +25,9 @@ export class Memory {
     this.#strategy = strategy
   }
 
-  /** The latest context. */
-  contextOf(key: KeyHistory): CausalContext | null {
-    return this.#of(key).context
-  }
-
-  /** The ETag of the last read, or null if that read found nothing. */
-  etagOf(key: KeyHistory): string | null {
-    return this.#of(key).etag
-  }
-
   /** The context to send with the next write. */
   contextToWriteOn(key: KeyHistory, random: SeededRandom): CausalContext | 'latest' | null {
-    const { context, earlier } = this.#of(key)
+    const { context, earlier } = this.of(key)
     switch (this.#strategy) {
       case 'blind':
         return null
@@ -50,16 +42,12 @@ export class Memory {
 
   learn(key: KeyHistory, context: CausalContext | null): void {
     if (!context) return
-    const known = this.#of(key)
+    const known = this.of(key)
     known.context = known.context && this.#strategy === 'session' ? uniteContexts(known.context, context) : context
     if (known.earlier.length < EARLIER_MAX) known.earlier.push(context)
   }
 
-  learnEtag(key: KeyHistory, etag: string | null): void {
-    this.#of(key).etag = etag
-  }
-
-  #of(key: KeyHistory): Remembered {
+  of(key: KeyHistory): Remembered {
     let known = this.#remembered.get(key.name)
     if (!known) this.#remembered.set(key.name, (known = { context: null, earlier: [], etag: null }))
     return known

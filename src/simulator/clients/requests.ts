@@ -87,7 +87,7 @@ export class Requests {
       answer = outcome
       this.#observation.read({ ...observed, options, outcome })
       this.#memory.learn(key, outcome.context)
-      this.#memory.learnEtag(key, outcome.type === 'found' ? outcome.etag : null)
+      this.#memory.of(key).etag = outcome.type === 'found' ? outcome.etag : null
     })
     return answer
   }
@@ -169,16 +169,9 @@ export class Requests {
     const listed: string[] = []
     let isResyncing = false
     let cursor: string | null = null
+    const request = { bucket, prefix: '', limit, timeoutMs: LIST_TIMEOUT_MS, lines: { from: 0, to: Infinity } }
     for (let page = 0; page < PAGES_MAX; page++) {
-      const options = {
-        bucket,
-        prefix: '',
-        limit,
-        cursor,
-        timeoutMs: LIST_TIMEOUT_MS,
-        lines: { from: 0, to: Infinity },
-      }
-      const start = (coordinator: Coordinator): Promise<ListOutcome> => coordinator.list(options)
+      const start = (coordinator: Coordinator): Promise<ListOutcome> => coordinator.list({ ...request, cursor })
       const outcome: ListOutcome | null = await this.#ask(host, LIST_TIMEOUT_MS, start, `list ${bucket}`)
       tally(this.#world.operations, `list ${outcome?.type ?? 'broken'}`)
       if (outcome?.type !== 'page') return

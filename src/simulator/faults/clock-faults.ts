@@ -13,15 +13,6 @@ const HOUR_MS = 3_600_000
  */
 const STEP_SIZES_MS = [1500, 10_000, HOUR_MS, HOUR_MS] as const
 
-/** One clock, by an amount around the clock bound. */
-export function jump(context: FaultContext, durationMs: number): Promise<void> {
-  return stepVictim(context, 'clock-jump', durationMs, () => context.random.integer(100, 3000))
-}
-
-export function stepOne(context: FaultContext, durationMs: number): Promise<void> {
-  return stepVictim(context, 'clock-step', durationMs, () => context.random.pick(STEP_SIZES_MS))
-}
-
 /** All clocks together, so that no node can tell from its peers that the time is wrong. */
 export function stepAll(context: FaultContext, durationMs: number): Promise<void> {
   const { world, random, stability } = context
@@ -31,17 +22,13 @@ export function stepAll(context: FaultContext, durationMs: number): Promise<void
   return stepFor(context, durationMs, byMs, (stepMs) => world.cluster.stepAllClocks(stepMs))
 }
 
-async function stepVictim(
-  context: FaultContext,
-  kind: FaultKind,
-  durationMs: number,
-  sizeMs: () => number,
-): Promise<void> {
+/** One clock. A `clock-jump` is by an amount around the clock bound. */
+export async function stepOne(context: FaultContext, kind: FaultKind, durationMs: number): Promise<void> {
   const { random, stability } = context
   const host = context.victim()
   const process = host?.process
   if (!host || !process) return
-  const byMs = random.pick([-1, 1]) * sizeMs()
+  const byMs = random.pick([-1, 1]) * (kind === 'clock-jump' ? random.integer(100, 3000) : random.pick(STEP_SIZES_MS))
   context.note(kind, `${host.name} by ${byMs} for ${durationMs.toFixed(0)}`)
   stability.disturb(clockOf(host.name))
   await stepFor(context, durationMs, byMs, (stepMs) => process.clock.jump(stepMs))

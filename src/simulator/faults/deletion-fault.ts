@@ -11,7 +11,7 @@ import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../machines/virtual-clock.ts'
 import { tally } from '../world.ts'
 import type { FaultContext } from './fault-context.ts'
-import type { NetworkFaultKinds } from './network-faults.ts'
+import { cut } from './network-faults.ts'
 import { between } from './network-shapes.ts'
 
 type Removal = 'delete' | 'clear' | 'both'
@@ -27,7 +27,6 @@ const SWEEP_MS = 5000
 
 export class DeletionFaultKind {
   readonly #context: FaultContext
-  readonly #network: NetworkFaultKinds
   readonly #ledger: DeletionLedger
   /** The latest context of each key. `#oldContexts` has them as of the start of the last acknowledged deletion. */
   readonly #contexts = new Map<string, CausalContext>()
@@ -39,9 +38,8 @@ export class DeletionFaultKind {
   #mayBeDeleted = false
   readonly #removals: SeededRandom
 
-  constructor(context: FaultContext, network: NetworkFaultKinds) {
+  constructor(context: FaultContext) {
     this.#context = context
-    this.#network = network
     this.#removals = context.world.cluster.random.fork('removals of a bucket')
     this.#ledger = new DeletionLedger(context.world)
   }
@@ -56,7 +54,7 @@ export class DeletionFaultKind {
       [away.name],
       writers.map(({ name }) => name),
     )
-    const healed = this.#network.cut('bucket-deletion', () => cuts, detectionMs + 2 * TIMEOUT_MS + durationMs)
+    const healed = cut(this.#context, 'bucket-deletion', () => cuts, detectionMs + 2 * TIMEOUT_MS + durationMs)
     await wait(time, detectionMs)
     await this.#writeAll(random, writers)
     const inFlight = this.#writeAll(random, [away, ...writers])

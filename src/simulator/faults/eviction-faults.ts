@@ -6,7 +6,7 @@ import type { Host } from '../simulated-cluster.ts'
 import type { SeededRandom } from '../machines/seeded-random.ts'
 import { wait } from '../machines/virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
-import type { NetworkFaultKinds } from './network-faults.ts'
+import { cut } from './network-faults.ts'
 import { between } from './network-shapes.ts'
 
 const EVICTION_INTERVAL_MS = 10
@@ -27,7 +27,7 @@ export function memoryPressure(context: FaultContext, durationMs: number): Promi
  * Cuts off a primary that holds a version of a key, while the others write and evict later versions. Then clients
  * read the key.
  */
-export async function missedEviction(context: FaultContext, network: NetworkFaultKinds): Promise<void> {
+export async function missedEviction(context: FaultContext): Promise<void> {
   const { world, time, random } = context
   const { cluster, history, plan } = world
   const copies = [...history.keys.values()].flatMap((key) =>
@@ -41,7 +41,7 @@ export async function missedEviction(context: FaultContext, network: NetworkFaul
   const hot = { bucket: key.bucket, key: key.key }
   const others = cluster.hosts.filter((host) => host.name !== name)
   const durationMs = (plan.timings.failureTimeoutMs ?? 0) + WRITING_MS
-  const healed = network.cut('missed-eviction', (_random, names) => between([name], names), durationMs)
+  const healed = cut(context, 'missed-eviction', (_random, names) => between([name], names), durationMs)
   const evicted = evict(context, random, others, durationMs + READING_MS)
   world.load = { hot, pace: 0.5 }
   await healed

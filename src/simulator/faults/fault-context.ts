@@ -22,6 +22,10 @@ export class FaultContext {
   readonly losses: Losses
   readonly operator: Operator
   count = 0
+  /** For each directed route, the number of faults that are cutting it. */
+  readonly cuts = new Map<string, number>()
+  /** The number of faults that are making the whole network lose data. */
+  lossyFaults = 0
 
   constructor(world: World) {
     this.world = world

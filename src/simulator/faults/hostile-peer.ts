@@ -14,18 +14,19 @@ import {
 import type { Connection } from '../../support/ports/transport.ts'
 import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { SeedPlan } from '../plans/seed-plan.ts'
-import { type Host, PEER_PORT, type SimulatedCluster } from '../simulated-cluster.ts'
+import { PEER_PORT } from '../simulated-cluster.ts'
 import { SimulatedProcess } from '../machines/simulated-process.ts'
+import type { FaultContext } from './fault-context.ts'
 
 const STAY_MS = 400
 const HEAD_BYTES = LENGTH_BYTES + CHECK_BYTES
 
-export async function attack(
-  cluster: SimulatedCluster,
-  random: SeededRandom,
-  plan: SeedPlan,
-  target: Host,
-): Promise<void> {
+export async function attack(context: FaultContext): Promise<void> {
+  const { cluster, plan } = context.world
+  const target = context.victim()
+  if (!target) return
+  context.note('hostile-peer', target.name)
+  const random = context.random.fork(`hostile ${context.count}`)
   const process = new SimulatedProcess(cluster.time, 'intruder')
   const transport = cluster.network.transport('intruder', process)
   const rounds = random.integer(1, 5)

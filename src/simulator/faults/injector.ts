@@ -14,9 +14,10 @@ import * as disks from './disk-faults.ts'
 import * as load from './load-faults.ts'
 import type { Losses } from './losses.ts'
 import { FaultContext } from './fault-context.ts'
+import { attack } from './hostile-peer.ts'
 import * as machines from './machine-faults.ts'
 import * as members from './member-faults.ts'
-import { NetworkFaultKinds } from './network-faults.ts'
+import * as network from './network-faults.ts'
 import { bridge, isolate, oneWay, ring, split } from './network-shapes.ts'
 import type { Operator } from './operator.ts'
 import * as processes from './process-faults.ts'
@@ -50,20 +51,18 @@ const CALMING_MS_MAX = 2000
 
 export class FaultInjector {
   readonly deletions: DeletionFaultKind
-  readonly network: NetworkFaultKinds
   readonly losses: Losses
   readonly operator: Operator
-  readonly #context: FaultContext
+  readonly context: FaultContext
   readonly #faults: Readonly<Record<FaultKind, Fault>>
 
   constructor(world: World) {
     const { stability } = world
-    this.#context = new FaultContext(world)
-    this.losses = this.#context.losses
-    this.operator = this.#context.operator
-    const network = (this.network = new NetworkFaultKinds(this.#context))
-    this.deletions = new DeletionFaultKind(this.#context, network)
-    this.#faults = faultsWith(this.#context, network, this.deletions)
+    this.context = new FaultContext(world)
+    this.losses = this.context.losses
+    this.operator = this.context.operator
+    this.deletions = new DeletionFaultKind(this.context)
+    this.#faults = faultsWith(this.context, this.deletions)
     // If a host crashes again before it serves, that counts as the same outage.
     const down = new Set<string>()
     world.cluster.onEnd.push(({ name }) => {
@@ -77,12 +76,12 @@ export class FaultInjector {
   }
 
   get count(): number {
-    return this.#context.count
+    return this.context.count
   }
 
   /** Injects faults until `until` returns true, and resolves when the last one has ended. */
   async run(until: () => boolean): Promise<void> {
-    const { world, time } = this.#context
+    const { world, time } = this.context
     const when = world.cluster.random.fork('times of faults')
     const notYetAlone = new Set(FIRST_RUN_EXCLUSIVE)
     const running = new Set<Promise<void>>()
@@ -90,11 +89,11 @@ export class FaultInjector {
       await wait(time, when.exponential(world.plan.meanFaultIntervalMs))
       if (until()) break
       if (world.leftOut.faults.has(number)) continue
-      this.#context.begin(number)
+      this.context.begin(number)
       world.begun.faults.add(number)
       // If the chosen kind is not possible right now, try another.
       for (let attempt = 0, before = this.count; attempt < 5 && this.count === before; attempt++) {
-        const kind = this.#context.random.pick(world.plan.faults)
+        const kind = this.context.random.pick(world.plan.faults)
         if (kind === 'long-split' && world.faults.has(kind)) continue
         const isAlone = notYetAlone.delete(kind)
         if (isAlone) await race([Promise.all(running), wait(time, CALMING_MS_MAX)])
@@ -108,55 +107,51 @@ export class FaultInjector {
   }
 
   async #inject(kind: FaultKind): Promise<void> {
-    const { world, random } = this.#context
+    const { world, random } = this.context
     const durationMs = 50 + random.exponential(world.plan.meanFaultDurationMs)
     return this.#faults[kind](durationMs)
   }
 }
 
-function faultsWith(
-  context: FaultContext,
-  network: NetworkFaultKinds,
-  deletions: DeletionFaultKind,
-): Readonly<Record<FaultKind, Fault>> {
+function faultsWith(context: FaultContext, deletions: DeletionFaultKind): Readonly<Record<FaultKind, Fault>> {
   const destructive = new DestructiveFaultKinds(context)
   const lossy = { dropFrame: 0.02, duplicateFrame: 0.05, reorderFrame: 0.05, delayMsMax: 80 }
   return {
-    kill: (ms) => processes.down(context, 'kill', 'reset', false, ms),
-    'power-cut': (ms) => processes.down(context, 'power-cut', 'silent', true, ms),
+    kill: (ms) => processes.down(context, 'kill', ms),
+    'power-cut': (ms) => processes.down(context, 'power-cut', ms),
     'graceful-stop': (ms) => processes.stop(context, ms),
     'restart-all': () => processes.restartAll(context),
-    'forgetful-quorum': () => processes.forgetfulQuorum(context, network),
+    'forgetful-quorum': () => processes.forgetfulQuorum(context),
     pause: (ms) => processes.pause(context, ms),
     'pause-before-send': (ms) => processes.beforeSend(context, 'pause-before-send', ms),
     'kill-before-send': (ms) => processes.beforeSend(context, 'kill-before-send', ms),
     'slow-node': (ms) => processes.slow(context, 'slow-node', 50, ms),
     'slow-member': (ms) => processes.slow(context, 'slow-member', 250, LASTING_MS + ms),
     'machine-crash': (ms) => machines.crash(context, ms),
-    'machine-isolation': (ms) => machines.isolate(context, network, ms),
+    'machine-isolation': (ms) => machines.isolate(context, ms),
     'repair-now': () => processes.repairNow(context),
 
-    'clock-jump': (ms) => clocks.jump(context, ms),
-    'clock-step': (ms) => clocks.stepOne(context, ms),
+    'clock-jump': (ms) => clocks.stepOne(context, 'clock-jump', ms),
+    'clock-step': (ms) => clocks.stepOne(context, 'clock-step', ms),
     'all-clocks-step': (ms) => clocks.stepAll(context, ms),
 
-    isolate: (ms) => network.cut('isolate', isolate, ms),
-    split: (ms) => network.cut('split', split, ms),
-    'long-split': () => network.isolatePrimaries(LONG_MS),
-    ring: (ms) => network.cut('ring', ring, ms),
-    bridge: (ms) => network.cut('bridge', bridge, ms),
-    'one-way': (ms) => network.cut('one-way', oneWay, ms),
-    flapping: (ms) => network.flap(ms),
-    'slow-link': (ms) => network.slowLink(ms),
-    'lossy-network': (ms) => network.lossy('lossy-network', lossy, ms),
-    duplicates: (ms) => network.lossy('duplicates', { duplicateFrame: 0.3, delayMsMax: 2 }, ms),
-    resets: (ms) => network.lossy('resets', { reset: 0.01 }, ms),
-    'corrupted-bytes': (ms) => network.lossy('corrupted-bytes', { corruption: 0.02 }, ms),
-    'refused-connections': (ms) => network.lossy('refused-connections', { refuse: 0.5, reset: 0.003 }, ms),
-    'broken-link': () => network.breakLink(),
-    fragments: (ms) => network.fragments(ms),
-    'impaired-links': (ms) => network.impair(ms),
-    'hostile-peer': () => network.hostile(),
+    isolate: (ms) => network.cut(context, 'isolate', isolate, ms),
+    split: (ms) => network.cut(context, 'split', split, ms),
+    'long-split': () => network.isolatePrimaries(context, LONG_MS),
+    ring: (ms) => network.cut(context, 'ring', ring, ms),
+    bridge: (ms) => network.cut(context, 'bridge', bridge, ms),
+    'one-way': (ms) => network.cut(context, 'one-way', oneWay, ms),
+    flapping: (ms) => network.flap(context, ms),
+    'slow-link': (ms) => network.slowLink(context, ms),
+    'lossy-network': (ms) => network.lossy(context, 'lossy-network', lossy, ms),
+    duplicates: (ms) => network.lossy(context, 'duplicates', { duplicateFrame: 0.3, delayMsMax: 2 }, ms),
+    resets: (ms) => network.lossy(context, 'resets', { reset: 0.01 }, ms),
+    'corrupted-bytes': (ms) => network.lossy(context, 'corrupted-bytes', { corruption: 0.02 }, ms),
+    'refused-connections': (ms) => network.lossy(context, 'refused-connections', { refuse: 0.5, reset: 0.003 }, ms),
+    'broken-link': () => network.breakLink(context),
+    fragments: (ms) => network.fragments(context, ms),
+    'impaired-links': (ms) => network.impair(context, ms),
+    'hostile-peer': () => attack(context),
 
     'slow-disk': (ms) => disks.slow(context, ms),
     'failed-sync': (ms) => disks.failSync(context, ms),
@@ -183,7 +178,7 @@ function faultsWith(
     replace: () => members.replace(context),
     remove: (ms) => members.remove(context, ms, () => destructive.wipe(0)),
     reweigh: () => members.reweigh(context),
-    'split-minds': (ms) => members.splitTables(context, network, ms),
+    'split-minds': (ms) => members.splitTables(context, ms),
 
     settings: () => buckets.configure(context),
     'bucket-deletion': (ms) => deletions.deleteBucket(ms),
@@ -192,7 +187,7 @@ function faultsWith(
     'hot-key': (ms) => load.hotKey(context, ms),
     'sibling-flood': (ms) => load.siblingFlood(context, ms),
     'memory-pressure': (ms) => eviction.memoryPressure(context, ms),
-    'missed-eviction': () => eviction.missedEviction(context, network),
+    'missed-eviction': () => eviction.missedEviction(context),
     'huge-values': (ms) => load.hugeValues(context, ms),
   }
 }

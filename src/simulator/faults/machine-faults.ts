@@ -4,13 +4,13 @@ import { nodeNameOf } from '../../core/ring/hosts.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { isMovingSince } from '../world.ts'
 import type { FaultContext } from './fault-context.ts'
-import type { NetworkFaultKinds } from './network-faults.ts'
+import { cut } from './network-faults.ts'
 import { between } from './network-shapes.ts'
 
-export function isolate(context: FaultContext, network: NetworkFaultKinds, durationMs: number): Promise<void> {
+export function isolate(context: FaultContext, durationMs: number): Promise<void> {
   const inside = membersOfOne(context).map(({ name }) => name)
   const outside = context.world.cluster.hosts.map(({ name }) => name).filter((name) => !inside.includes(name))
-  return network.cut('machine-isolation', () => between(inside, outside), durationMs)
+  return cut(context, 'machine-isolation', () => between(inside, outside), durationMs)
 }
 
 /**

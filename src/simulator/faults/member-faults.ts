@@ -9,7 +9,7 @@ import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../machines/virtual-clock.ts'
 import type { Load } from '../world.ts'
 import type { FaultContext } from './fault-context.ts'
-import type { NetworkFaultKinds } from './network-faults.ts'
+import { cut } from './network-faults.ts'
 import { between } from './network-shapes.ts'
 
 /** How far the cluster may grow beyond its initial size. */
@@ -183,26 +183,17 @@ function isHeld(context: FaultContext, { name, weight, zone }: Extract<Change, {
 }
 
 /** Partitions the network in the middle of a change, between nodes that have taken a step and nodes that have not. */
-export async function splitTables(
-  context: FaultContext,
-  network: NetworkFaultKinds,
-  durationMs: number,
-): Promise<void> {
+export async function splitTables(context: FaultContext, durationMs: number): Promise<void> {
   const change = otherAttributes(context)
   const wanted = Math.max(...stagesOf(context).values()) + context.random.integer(1, 4)
   if (!change) return
   await whileMoving(context, async () => {
     void propose(context, change, null)
-    await cutBetweenStages(context, network, wanted, durationMs)
+    await cutBetweenStages(context, wanted, durationMs)
   })
 }
 
-async function cutBetweenStages(
-  context: FaultContext,
-  network: NetworkFaultKinds,
-  wanted: number,
-  durationMs: number,
-): Promise<void> {
+async function cutBetweenStages(context: FaultContext, wanted: number, durationMs: number): Promise<void> {
   for (let stepPolls = 0; stepPolls < STEP_POLLS_MAX; stepPolls++) {
     const stages = stagesOf(context)
     const names = [...stages.keys()]
@@ -210,8 +201,8 @@ async function cutBetweenStages(
     if (behind.length > 0 && behind.length < names.length) {
       const { never, keys } = chooseUninformed(context, behind)
       const others = names.filter((name) => !never.includes(name))
-      const cut = (): Promise<void> => network.cut('split-minds', () => between(others, never), durationMs)
-      return whileUsed(context, keys, [never, others], cut)
+      const split = (): Promise<void> => cut(context, 'split-minds', () => between(others, never), durationMs)
+      return whileUsed(context, keys, [never, others], split)
     }
     if (behind.length === 0) return
     await wait(context.time, STEP_POLL_MS)

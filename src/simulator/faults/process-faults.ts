@@ -9,7 +9,7 @@ import { NO_DISK_FAULTS } from '../machines/simulated-disk.ts'
 import { pauseOf } from '../evidence/stability.ts'
 import { wait } from '../machines/virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
-import type { NetworkFaultKinds } from './network-faults.ts'
+import { cut } from './network-faults.ts'
 import { between } from './network-shapes.ts'
 import { interruptBeforeSend, killUnsent, pauseUnsent } from './unsent-writes.ts'
 
@@ -22,17 +22,11 @@ const READING_MS = 3500
 /** For `beforeSend`: how long to wait for a write that the host coordinates. */
 const AMBUSH_MS = 2000
 
-export async function down(
-  context: FaultContext,
-  kind: FaultKind,
-  how: 'reset' | 'silent',
-  powerCut: boolean,
-  durationMs: number,
-): Promise<void> {
+export async function down(context: FaultContext, kind: 'kill' | 'power-cut', durationMs: number): Promise<void> {
   const host = context.victim((candidate) => candidate.process?.alive === true && mayEnd(context, candidate))
   if (!host) return
   context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
-  context.end(host, how, powerCut)
+  context.end(host, kind === 'kill' ? 'reset' : 'silent', kind === 'power-cut')
   await context.operator.backAfter(host, durationMs)
 }
 
@@ -40,7 +34,7 @@ export async function down(
  * A key with `memory` durability is written while one primary is cut off. Another primary crashes before its disk has
  * those writes, and then clients read where only these two can be reached.
  */
-export async function forgetfulQuorum(context: FaultContext, network: NetworkFaultKinds): Promise<void> {
+export async function forgetfulQuorum(context: FaultContext): Promise<void> {
   const { world, random, losses, operator, stability } = context
   const { cluster, history, plan } = world
   const keys = [...history.keys.values()].filter(({ settings }) => settings.durability === 'memory')
@@ -49,16 +43,16 @@ export async function forgetfulQuorum(context: FaultContext, network: NetworkFau
   const [absent, host] = random.shuffle(primariesOf(cluster, key)).map((name) => cluster.host(name))
   if (!absent || !host?.serving || operator.keepsDown(host)) return
   const hot = { bucket: key.bucket, key: key.key }
-  const cut = (hosts: readonly string[], ms: number): Promise<void> =>
-    network.cut('forgetful-quorum', (_random, names) => between(hosts, names), ms)
+  const cutOff = (hosts: readonly string[], ms: number): Promise<void> =>
+    cut(context, 'forgetful-quorum', (_random, names) => between(hosts, names), ms)
   world.load = { hot, pace: 0.5 }
   stability.begin(host.name)
   host.disk.faults = { ...host.disk.faults, meanMs: 500 }
-  await cut([absent.name], (plan.timings.failureTimeoutMs ?? 0) + WRITING_MS)
+  await cutOff([absent.name], (plan.timings.failureTimeoutMs ?? 0) + WRITING_MS)
   host.disk.faults = { ...host.disk.faults, meanMs: NO_DISK_FAULTS.meanMs }
   context.endDiskFault(host)
   world.load = { hot, pace: 0.5, isReading: true, through: absent }
-  const healed = cut([absent.name, host.name], READING_MS)
+  const healed = cutOff([absent.name, host.name], READING_MS)
   if (host.serving && !operator.keepsDown(host)) {
     context.end(host, 'reset', random.chance(0.5))
     await operator.backAfter(host, 0)

@@ -25,8 +25,8 @@ export function systemError(code: string, name: string): Error {
 }
 
 export class SimulatedFile {
+  size: number
   #cached: Buffer
-  #size: number
   #media: Buffer
   #syncedSize: number
   #dirty: Range[] = []
@@ -41,7 +41,7 @@ export class SimulatedFile {
     this.#isOpenLog = isLog
     this.#cached = Buffer.from(content)
     this.#media = Buffer.from(content)
-    this.#size = content.length
+    this.size = content.length
     this.#syncedSize = content.length
     this.#lastSyncFrom = content.length
   }
@@ -51,12 +51,8 @@ export class SimulatedFile {
     return Math.min(this.#lastSyncFrom, this.#syncedSize)
   }
 
-  get size(): number {
-    return this.#size
-  }
-
   content(): Uint8Array {
-    return this.#cached.subarray(0, this.#size)
+    return this.#cached.subarray(0, this.size)
   }
 
   /** The bytes that survive any crash. */
@@ -79,7 +75,7 @@ export class SimulatedFile {
 
   append(chunks: readonly Uint8Array[]): void {
     this.#appends++
-    const from = this.#size
+    const from = this.size
     let to = from
     for (const chunk of chunks) {
       this.#cached = withCapacity(this.#cached, to + chunk.length, Buffer.allocUnsafe)
@@ -87,31 +83,31 @@ export class SimulatedFile {
       to += chunk.length
     }
     if (to === from) return
-    this.#size = to
+    this.size = to
     const last = this.#dirty.at(-1)
     if (last?.to === from) this.#dirty[this.#dirty.length - 1] = { from: last.from, to }
     else this.#dirty.push({ from, to })
   }
 
   read(position: number, length: number): Uint8Array {
-    return new Uint8Array(this.#cached.subarray(position, Math.min(this.#size, position + length)))
+    return new Uint8Array(this.#cached.subarray(position, Math.min(this.size, position + length)))
   }
 
   truncate(size: number): void {
-    if (size > this.#size) throw systemError('EINVAL', 'truncate beyond the end')
-    this.#size = size
+    if (size > this.size) throw systemError('EINVAL', 'truncate beyond the end')
+    this.size = size
     this.#truncations++
     this.#cutTo = Math.min(this.#cutTo, size)
     this.#dirty = clip(this.#dirty, size)
   }
 
   capture(): PendingSync {
-    return { ranges: this.#dirty.slice(), size: this.#size, truncations: this.#truncations, cutTo: this.#cutTo }
+    return { ranges: this.#dirty.slice(), size: this.size, truncations: this.#truncations, cutTo: this.#cutTo }
   }
 
   commit(sync: PendingSync): void {
     // If the file was truncated since the sync began, only the remaining bytes become durable.
-    const size = Math.min(sync.size, this.#size)
+    const size = Math.min(sync.size, this.size)
     const ranges = clip(sync.ranges, size)
     if (sync.cutTo < this.#syncedSize) this.#resize(sync.cutTo)
     if (sync.truncations === this.#truncations) this.#cutTo = Infinity
@@ -144,17 +140,17 @@ export class SimulatedFile {
 
   flip(position: number, mask: number): void {
     this.#media[position] = (this.#media[position] as number) ^ mask
-    if (position < this.#size) this.#cached[position] = (this.#cached[position] as number) ^ mask
+    if (position < this.size) this.#cached[position] = (this.#cached[position] as number) ^ mask
   }
 
   /** Keeps a random subset of the unsynced sectors. Returns true if anything was unsynced. */
   loseUnsynced(random: SeededRandom): boolean {
-    const untouched = this.#dirty.length === 0 && this.#size === this.#syncedSize
+    const untouched = this.#dirty.length === 0 && this.size === this.#syncedSize
     if (!untouched) {
-      const size = random.pick([this.#syncedSize, this.#size, random.integer(0, this.#size + 1)])
+      const size = random.pick([this.#syncedSize, this.size, random.integer(0, this.size + 1)])
       // A file shrinks below its synced size only if a truncation reached the disk.
       const kept =
-        this.#size < this.#syncedSize ? random.pick([this.#size, this.#syncedSize]) : Math.max(size, this.#syncedSize)
+        this.size < this.#syncedSize ? random.pick([this.size, this.#syncedSize]) : Math.max(size, this.#syncedSize)
       const survival = random.pick([0, 0.5, 0.9, 1])
       this.#resize(kept)
       for (const range of clip(this.#dirty, kept)) {
@@ -166,7 +162,7 @@ export class SimulatedFile {
       }
     }
     this.#cached = Buffer.from(this.syncedContent())
-    this.#size = this.#syncedSize
+    this.size = this.#syncedSize
     this.#dirty = []
     this.#cutTo = Infinity
     return !untouched

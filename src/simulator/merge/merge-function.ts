@@ -86,26 +86,22 @@ export class MergeFunction {
 
   #call(call: () => unknown, name: string, given: readonly Json[]): Json {
     this.#given = given
-    return asJson(call, name, given)
+    let result: unknown
+    try {
+      result = call()
+    } catch (error) {
+      if (isTimeout(error)) throw error
+      throw new MergeFailed(`${name} threw ${String(error)}`, given, { cause: error })
+    }
+    if (result instanceof Promise) {
+      result.catch(() => {})
+      throw new MergeFailed(`${name} returned a promise; it must return the value itself`, given)
+    }
+    const text: unknown = textOf(result, name, given)
+    if (typeof text !== 'string')
+      throw new MergeFailed(`${name} returned ${String(result)}, which is not JSON; is a \`return\` missing?`, given)
+    return JSON.parse(text) as Json
   }
-}
-
-function asJson(call: () => unknown, name: string, given: readonly Json[]): Json {
-  let result: unknown
-  try {
-    result = call()
-  } catch (error) {
-    if (isTimeout(error)) throw error
-    throw new MergeFailed(`${name} threw ${String(error)}`, given, { cause: error })
-  }
-  if (result instanceof Promise) {
-    result.catch(() => {})
-    throw new MergeFailed(`${name} returned a promise; it must return the value itself`, given)
-  }
-  const text: unknown = textOf(result, name, given)
-  if (typeof text !== 'string')
-    throw new MergeFailed(`${name} returned ${String(result)}, which is not JSON; is a \`return\` missing?`, given)
-  return JSON.parse(text) as Json
 }
 
 function textOf(value: unknown, name: string, given: readonly Json[]): unknown {

@@ -44,43 +44,37 @@ export async function runMergeSeed(seed: number, merging: MergeFunction, laws: M
     work: (stage) => run.work(stage),
     afterwards: (stage) => run.calm(stage),
   })
-  return run.resultWith(result)
+  const { ledger, operations, lost, notConverged, failure } = run
+  return { seed: result, ledger, operations, lost, notConverged, failure }
 }
 
 class MergeRun {
   readonly #merging: MergeFunction
   readonly #laws: MergeLaws
-  readonly #ledger = new MergeLedger()
-  readonly #lost: LostEdit[] = []
-  readonly #notConverged: NotConverged[] = []
+  readonly ledger = new MergeLedger()
+  readonly lost: LostEdit[] = []
+  readonly notConverged: NotConverged[] = []
   #clients: readonly MergeClient[] = []
-  #failure: MergeFailed | null = null
+  failure: MergeFailed | null = null
 
   constructor(merging: MergeFunction, laws: MergeLaws) {
     this.#merging = merging
     this.#laws = laws
   }
 
-  resultWith(seed: SeedResult): MergeResult {
-    return {
-      seed,
-      ledger: this.#ledger,
-      operations: this.#clients.reduce((sum, { operations }) => sum + operations, 0),
-      lost: this.#lost,
-      notConverged: this.#notConverged,
-      failure: this.#failure,
-    }
+  get operations(): number {
+    return this.#clients.reduce((sum, { operations }) => sum + operations, 0)
   }
 
   async work({ world, observation, faults }: Stage): Promise<void> {
     const { cluster, history } = world
-    const ledger = this.#ledger
+    const { ledger } = this
     const keys = KEYS.map((key) => history.of(BUCKET, key))
     const deps = { world, observation, merging: this.#merging, laws: this.#laws, ledger, keys }
     this.#clients = Array.from({ length: CLIENTS }, (_, i) => new MergeClient(deps, i))
     const limit = cluster.time.now + ACTIVE_MS_MAX
     const isFull = (): boolean => ledger.edits.length >= EDITS_MIN && faults.count >= world.plan.faultsMin
-    const enough = (): boolean => this.#failure !== null || cluster.time.now >= limit || isFull()
+    const enough = (): boolean => this.failure !== null || cluster.time.now >= limit || isFull()
     let left = this.#clients.length + 1
     const done = (): void => void left--
     for (const client of this.#clients) void this.#orFailure(client.run(enough)).then(done)
@@ -94,7 +88,7 @@ class MergeRun {
       const key = world.history.of(BUCKET, name)
       const merging = this.#rounds(world, key)
       await this.#orFailure(merging)
-      if (this.#failure !== null) return
+      if (this.failure !== null) return
     }
   }
 
@@ -114,8 +108,8 @@ class MergeRun {
       }
       await cluster.time.runFor(500)
     }
-    if (different.size > 1) this.#notConverged.push({ key: key.name, values: [...different.values()] })
-    if (final !== null) this.#lost.push(...this.#ledger.lostFrom(key, final, this.#merging))
+    if (different.size > 1) this.notConverged.push({ key: key.name, values: [...different.values()] })
+    if (final !== null) this.lost.push(...this.ledger.lostFrom(key, final, this.#merging))
   }
 
   async #orFailure(work: Promise<void>): Promise<void> {
@@ -123,7 +117,7 @@ class MergeRun {
       await work
     } catch (error) {
       if (!(error instanceof MergeFailed)) throw error
-      this.#failure ??= error
+      this.failure ??= error
     }
   }
 }
