@@ -4,7 +4,7 @@
 
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { reportIfBug } from '../../errors.ts'
-import type { NodeApi } from '../../server/node/api.ts'
+import type { QuorateNode } from '../../server/node/node.ts'
 import type { World } from '../world.ts'
 import type { FaultContext } from './fault-context.ts'
 
@@ -21,7 +21,12 @@ export async function configure(context: FaultContext): Promise<void> {
 }
 
 /** Does not wait for the answer, because the node may crash before it gives one. */
-export function updateBucket({ trace }: World, node: NodeApi, bucket: string, changes: Partial<BucketSettings>): void {
+export function updateBucket(
+  { trace }: World,
+  node: QuorateNode,
+  bucket: string,
+  changes: Partial<BucketSettings>,
+): void {
   void node.putBucket(bucket, changes).then(
     ({ type }) => trace(`${bucket} is ${type}`),
     (error: unknown) => {
