@@ -39,3 +39,17 @@ export class NoAnswerError extends CommandError {
     this.isTlsFailure = isTlsFailure
   }
 }
+
+/** For `catch`: makes an error of this class the result, and throws any other. */
+export function asResult<Expected>(errorClass: new (...args: never[]) => Expected): (error: unknown) => Expected {
+  return (error) => {
+    if (error instanceof errorClass) return error
+    throw error
+  }
+}
+
+/** For `catch`, where a command can do without the result. Any other error than a CommandError is a bug. */
+export function ignoreFailure(error: unknown): null {
+  if (error instanceof CommandError) return null
+  throw error
+}

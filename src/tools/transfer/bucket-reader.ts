@@ -1,5 +1,6 @@
 // Lists the keys of a bucket page by page, and reads them. Both use primary replicas only.
 
+import { bucketPath } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
 import { type Answer, expectJson } from '../command/answers.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'
@@ -10,7 +11,6 @@ import { keyHash } from '../../core/ring/key-hash.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { concernsKey, type Found, KeyStore, readInGroups } from './key-store.ts'
-import type { ExportRecord } from '../../support/export-record.ts'
 
 export interface ReaderOptions {
   readonly bucket: string
@@ -21,11 +21,7 @@ export interface ReaderOptions {
   readonly cursor: string | null
 }
 
-interface Records {
-  readonly records: readonly ExportRecord[]
-  /** The keys that cannot be read, such as those whose value is lost. */
-  readonly lost: readonly (readonly [key: string, reason: string])[]
-}
+type ListOptions = ReaderOptions & { readonly salvage?: boolean }
 
 interface ListedPage {
   readonly keys: readonly string[]
@@ -60,11 +56,7 @@ export function askForPage(
   return connection.ask(({ index }) => ({ method: 'GET', path, headers: headersOf(levels, index) }))
 }
 
-export async function listPage(
-  connection: Connection,
-  options: ReaderOptions & { readonly salvage?: boolean },
-  limit: number,
-): Promise<ListedPage> {
+export async function listPage(connection: Connection, options: ListOptions, limit: number): Promise<ListedPage> {
   const page = expectJson(
     await askForPage(connection, options, limit, options.salvage ? '&salvage=true' : ''),
     BODY.keys,
@@ -73,14 +65,34 @@ export async function listPage(
   return { keys: page.keys, cursor: page.more ? page.cursor : null, mayLackKeys }
 }
 
-export async function holdsKeys(connection: Connection, { name, readLevels }: Bucket, prefix = ''): Promise<boolean> {
+/** Yields all pages of a listing. It asks for a page only once the one before it has been consumed. */
+export async function* listPages(
+  connection: Connection,
+  options: Omit<ListOptions, 'cursor'>,
+  limit: number = PAGE_KEYS_MAX,
+): AsyncGenerator<ListedPage, void> {
   let cursor: string | null = null
   do {
-    const page = await listPage(connection, { bucket: name, prefix, levels: readLevels, cursor }, 1)
-    if (page.keys.length > 0) return true
+    const page = await listPage(connection, { ...options, cursor }, limit)
+    yield page
     cursor = page.cursor
   } while (cursor !== null)
+}
+
+export async function holdsKeys(connection: Connection, { name, readLevels }: Bucket, prefix = ''): Promise<boolean> {
+  for await (const { keys } of listPages(connection, { bucket: name, prefix, levels: readLevels }, 1))
+    if (keys.length > 0) return true
   return false
+}
+
+/**
+ * Whether the bucket has undelivered hints, which listings and feeds can miss. The node first waits briefly for their
+ * delivery, so call this before reading the bucket.
+ */
+export async function hasPendingHints(connection: Connection, { name, isAtomic }: Bucket): Promise<boolean> {
+  if (isAtomic) return false
+  const answer = await connection.ask({ method: 'GET', path: `${bucketPath(name)}/hints` })
+  return expectJson(answer, BODY.bucketHints).hintsPending
 }
 
 /**
@@ -89,23 +101,6 @@ export async function holdsKeys(connection: Connection, { name, readLevels }: Bu
  */
 export function headersOf(levels: readonly Level[], attempts: number): Record<string, string> {
   return { 'quorate-r': String(levels[(attempts >> 1) % levels.length]), 'quorate-sloppy': '?0' }
-}
-
-/** Reads keys as records, in groups. Keys that were deleted or have expired since they were listed are left out. */
-export async function* readKeys(
-  connection: Connection,
-  keys: readonly string[],
-  options: Pick<ReaderOptions, 'bucket' | 'levels'>,
-): AsyncGenerator<Records, void> {
-  for await (const group of readResults(connection, keys, options)) {
-    const records: ExportRecord[] = []
-    const lost: [string, string][] = []
-    for (const [key, result] of group) {
-      if (!result.ok) lost.push([key, result.message])
-      else if (result.values.length > 0) records.push({ key, values: result.values })
-    }
-    yield { records, lost }
-  }
 }
 
 /**

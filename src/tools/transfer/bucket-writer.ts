@@ -63,7 +63,7 @@ export type Outcome =
   | { readonly type: 'failed'; readonly reason: string; readonly refusal?: Failure }
 
 /** One record on its way into the bucket. */
-interface Job {
+class Job {
   readonly key: string
   readonly label: string
   readonly values: readonly Value[]
@@ -76,21 +76,30 @@ interface Job {
    */
   readonly mayExceedLimits: boolean
   /** What remains to be written, in order. Null if the key must be read first. */
-  puts: Put[] | null
-  hasRead: boolean
+  puts: Put[] | null = null
+  hasRead = false
   /**
    * Whether a put without an idempotency key had an unknown outcome. It may have reached too few replicas, so the value
    * is written again even if a read finds it.
    */
-  isInDoubt: boolean
+  isInDoubt = false
   /** Another client has changed the key since a read, and may do so faster than this writer can follow. */
-  isContended: boolean
-  created: boolean
+  isContended = false
+  created = false
   /** The number of values that the key had after the job's latest put; null before the first. */
-  siblings: number | null
+  siblings: number | null = null
   /** Why the last attempt failed, if another one may succeed. */
-  failure: Failure | null
-  isDone: boolean
+  failure: Failure | null = null
+  isDone = false
+
+  constructor(record: ExportRecord, label: string, values: readonly Value[], id: number, mayExceedLimits: boolean) {
+    this.key = record.key
+    this.label = label
+    this.values = values
+    this.bytes = sizeOf(record)
+    this.id = id
+    this.mayExceedLimits = mayExceedLimits
+  }
 }
 
 /** The allowed error of an expiry that was sent as a TTL, and the allowed skew between a node's clock and this one. */
@@ -130,25 +139,8 @@ export class BucketWriter {
     const reason = dataType && values[0] && whyNotOfType(dataType, values[0])
     if (reason) return this.#options.onOutcome({ type: 'failed', reason }, key, label)
     if (dataType && values[0]?.meta.length) this.#notify('so the metadata of values is dropped')
-    const bytes = sizeOf(record)
-    const id = this.#ids++
     const mayExceedLimits = values.length > 1 || values.some(dataType === null ? mayNotFitHeaders : exportedTypeOf)
-    this.#queue.add({
-      key,
-      label,
-      values,
-      bytes,
-      id,
-      mayExceedLimits,
-      puts: null,
-      hasRead: false,
-      isInDoubt: false,
-      isContended: false,
-      created: false,
-      siblings: null,
-      failure: null,
-      isDone: false,
-    })
+    this.#queue.add(new Job(record, label, values, this.#ids++, mayExceedLimits))
     // The dispatch is deferred, so that records that are added in the same turn of the event loop share a batch.
     if (!this.#isScheduled) setImmediate(() => this.#dispatch())
     this.#isScheduled = true

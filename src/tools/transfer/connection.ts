@@ -18,7 +18,7 @@ import { backOff, withRetries } from '../../clients/client/routing/retry.ts'
 import { clock } from '../../clients/client/time.ts'
 import { Topology } from '../../clients/client/routing/topology.ts'
 import { ClusterAgent } from '../command/agent.ts'
-import { type Answer, answerOf, expectJson, failure as errorOf } from '../command/answers.ts'
+import { type Answer, answerOf, bodyIn, expectJson, failure as errorOf } from '../command/answers.ts'
 import type { Credentials } from '../command/credentials.ts'
 import { CommandError, UsageError } from '../command/exit-status.ts'
 import { BODY, type BodyCheck } from '../command/bodies.ts'
@@ -288,12 +288,8 @@ async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
   const response = await endpoint.send({ method: 'GET', path: '/v1/cluster' }, TIMEOUT_MS_MIN)
   if (!response.ok) return { error: new CommandError(noAnswer(url, response.cause, proxy)), mayPass: false }
   const answer = answerOf(url, response, proxy)
-  try {
-    const cluster = expectJson(answer, BODY.cluster)
-    return { id: cluster.id, url, cluster }
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error
-    const { fault, code } = explain(failureOfResponse(response), answer)
-    return { error, mayPass: fault !== 'request' && code !== 'tls-required' }
-  }
+  const cluster = bodyIn(answer, BODY.cluster)
+  if (cluster !== null) return { id: cluster.id, url, cluster }
+  const { fault, code } = explain(failureOfResponse(response), answer)
+  return { error: errorOf(answer), mayPass: fault !== 'request' && code !== 'tls-required' }
 }

@@ -102,7 +102,7 @@ async function checkItems(
   env: Environment,
 ): Promise<Read> {
   const read: Read = { items: 0, bytes: 0, firstKeys: [], broken: null }
-  const progress = await env.startProgress()
+  using progress = await env.startProgress()
   try {
     for await (const unchecked of input.items(checks.notify)) {
       const item = checks.checked(unchecked)
@@ -121,8 +121,6 @@ async function checkItems(
   } catch (error) {
     if (!(error instanceof BrokenInput)) throw error
     read.broken = error.message
-  } finally {
-    progress.stop()
   }
   return read
 }

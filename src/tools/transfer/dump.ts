@@ -7,16 +7,15 @@ import { MAY_LACK_KEYS, SALVAGED } from './backup-format.ts'
 import { type Destination, openDestination } from './destination.ts'
 import { BaseReader } from './differential/base.ts'
 import { checkBase, refuseForeignBase, refuseOverwritingBase } from './dump/base-checks.ts'
-import { differentialLayout } from './dump/differential-layout.ts'
 import { protectEarlierFile } from './dump/earlier-file.ts'
-import { backupLayout, exportLayout, type Layout } from './dump/layout.ts'
+import { backupLayout, differentialLayout, exportLayout, type Layout } from './dump/layout.ts'
 import { noteLosses, writeBuckets } from './dump/passes.ts'
 import type { Position } from './dump/position.ts'
 import { incomplete, report } from './dump/report.ts'
 import { type DumpOptions, isSalvage, type Run, snapshotPolicyOf } from './dump/run.ts'
 import { SnapshotKeeper } from './dump/snapshot.ts'
 import { refuseUnknownBuckets } from './dump/unknown-bucket.ts'
-import type { Environment } from './environment.ts'
+import { type Environment, NO_PROGRESS } from './environment.ts'
 import { openOutput } from './output.ts'
 import { openBackup } from './source.ts'
 import { Stopwatch } from './summary.ts'
@@ -65,7 +64,7 @@ async function copyInSilence(request: Request, env: Environment): Promise<void> 
   await copyAllOrDifference(request, {
     ...env,
     summarize: async (json, text, usesOutput) => (usesOutput ? undefined : env.summarize(json, text)),
-    startProgress: async () => ({ update() {}, stop() {} }),
+    startProgress: async () => NO_PROGRESS,
   })
   if (env.hasPrintedMessages())
     throw new CommandError(

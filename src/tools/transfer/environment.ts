@@ -3,11 +3,14 @@
 import type { Readable } from 'node:stream'
 import type { Connection } from './connection.ts'
 
-export interface Progress {
+/** Disposal stops it too. */
+export interface Progress extends Disposable {
   /** `fraction` is from 0 to 1, or null if the total is unknown. `text` is a short status. */
   update(fraction: number | null, text: string): void
   stop(): void
 }
+
+export const NO_PROGRESS: Progress = { update() {}, stop() {}, [Symbol.dispose]() {} }
 
 export type Warn = (line: string) => void
 

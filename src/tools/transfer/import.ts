@@ -13,7 +13,7 @@ import type { Bucket } from './buckets.ts'
 import { type Connection, ReplacedError } from './connection.ts'
 import { dryRunOfFile } from './dry-run.ts'
 import type { Environment } from './environment.ts'
-import { Expiries, warnOfEvictions } from './evictions.ts'
+import { evictionWarning, Expiries } from './evictions.ts'
 import type { Input } from './import-input.ts'
 import { InputChecks } from './input-checks.ts'
 import { toUtf8 } from './input/decoding.ts'
@@ -222,7 +222,7 @@ export class Import {
     if (replaced > 0 && this.#checks.mayMissDuplicates)
       this.#loss = `${counted(replaced, 'item')} replaced a value, perhaps that of an earlier item; --overwrite accepts that`
     const lasting = stored - this.#checks.duplicates - (this.#expiries?.due ?? 0)
-    await warnOfEvictions(this.#connection, this.#bucket, lasting, (text) => (this.#loss = text))
+    this.#loss = (await evictionWarning(this.#connection, this.#bucket, lasting)) ?? this.#loss
   }
 
   #interrupt(writer: BucketWriter): void {

@@ -29,15 +29,16 @@ export interface Found {
   readonly etag?: string | undefined
 }
 
-export interface Put {
-  readonly key: string
+/** Whether a read found no value. In a partition with a loss, a node says so with an error instead of "not found". */
+export function isAbsent(read: Found | Failure): boolean {
+  return read.ok ? read.values.length === 0 : read.problem?.['absent'] === true
+}
+
+export interface Put extends Pick<Operation, 'key' | 'idempotencyKey' | 'context' | 'ifMatch'> {
   readonly value: Value
   /** The `Quorate-TTL` of a value whose expiry is undefined. */
   readonly ttl: string | undefined
-  readonly idempotencyKey: string | undefined
-  readonly context: string | undefined
   readonly onlyIfAbsent: boolean
-  readonly ifMatch: string | undefined
   /** In a counter, set or map bucket: what is sent instead of the value, with the value's expiry. */
   readonly change?: Change | undefined
 }

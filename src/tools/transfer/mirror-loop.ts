@@ -23,11 +23,10 @@ import { BODY, type ChangePage } from '../command/bodies.ts'
 import type { ClusterStatus } from '../../support/schemas/status.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
-import { listPage, readKeys } from './bucket-reader.ts'
+import { hasPendingHints, listPage, readResults } from './bucket-reader.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
-import { hasPendingHints } from './hints.ts'
 import { valuesIn } from './key-store.ts'
 import type { MirrorState, StateStore } from './mirror-state.ts'
 import { generationOf, type MirrorTarget } from './mirror-target.ts'
@@ -369,13 +368,16 @@ export class MirrorLoop {
     const options = { bucket: source.name, levels: source.readLevels }
     for (let at = 0; at < keys.length; at += GROUP_KEYS) {
       const absent = new Set(keys.slice(at, at + GROUP_KEYS))
-      const groups = readKeys(from.connection, [...absent], options)
+      const groups = readResults(from.connection, [...absent], options)
       for (let next = await from.ask(groups.next()); !next.done; next = await from.ask(groups.next())) {
-        const { records, lost } = next.value
+        const records: ExportRecord[] = []
+        for (const [key, read] of next.value)
+          if (read.ok && read.values.length > 0) records.push({ key, values: read.values })
         if (records.length > 0) await this.#confirmSource()
-        for (const [key, reason] of lost) {
+        for (const [key, read] of next.value) {
+          if (read.ok) continue
           absent.delete(key)
-          target.skip(key, `source: ${reason}`)
+          target.skip(key, `source: ${read.message}`)
         }
         for (const { key } of records) absent.delete(key)
         await to.ask(target.apply(records, level))

@@ -8,7 +8,7 @@ import { hash } from 'node:crypto'
 import { bucketPath, kvPath } from '../../clients/client/transport/http.ts'
 import { type Answer, expectSuccess } from '../command/answers.ts'
 import { flagAt, jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
-import { listPage, readKeys } from './bucket-reader.ts'
+import { listPages, readResults } from './bucket-reader.ts'
 import type { Connection } from './connection.ts'
 
 export interface MirrorState {
@@ -123,15 +123,12 @@ export class StateStore {
   async heads(): Promise<Head[]> {
     const heads: Head[] = []
     const listing = { bucket: this.#bucket, prefix: this.#prefix, levels: ['quorum'] } as const
-    let cursor: string | null = null
-    do {
-      const page = await listPage(this.#connection, { ...listing, cursor }, 1000)
+    for await (const page of listPages(this.#connection, listing)) {
       for (const key of page.keys) {
         const [, sourceId, shards] = /^([^/]+)\/\d+-of-(\d+)$/.exec(key.slice(this.#prefix.length)) ?? []
         if (sourceId !== undefined) heads.push({ key, sourceId, shards: Number(shards) })
       }
-      cursor = page.cursor
-    } while (cursor !== null)
+    }
     return heads
   }
 
@@ -171,10 +168,10 @@ export class StateStore {
 
   /** Reads the newest value of a key, since a retried write may have left siblings. */
   async #get(key: string): Promise<Buffer | null> {
-    const groups = await Array.fromAsync(
-      readKeys(this.#connection, [key], { bucket: this.#bucket, levels: ['quorum'] }),
-    )
-    return groups.flatMap(({ records }) => records)[0]?.values.at(-1)?.bytes ?? null
+    const from = { bucket: this.#bucket, levels: ['quorum'] } as const
+    const [results] = await Array.fromAsync(readResults(this.#connection, [key], from))
+    const read = results?.get(key)
+    return read?.ok ? (read.values.at(-1)?.bytes ?? null) : null
   }
 }
 

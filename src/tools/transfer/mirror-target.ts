@@ -6,7 +6,7 @@
 
 import { bucketPath } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
-import { expectJson } from '../command/answers.ts'
+import { bodyIn, expectJson, failure as errorOf } from '../command/answers.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'
 import { BODY } from '../command/bodies.ts'
 import { escapeText, quote } from '../command/text.ts'
@@ -15,7 +15,7 @@ import { BucketWriter, type Outcome } from './bucket-writer.ts'
 import { type Bucket, configuredBuckets } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
-import { concernsKey, type Deletion, KeyStore, readInGroups } from './key-store.ts'
+import { concernsKey, type Deletion, isAbsent, KeyStore, readInGroups } from './key-store.ts'
 import { lookUpTarget } from './new-bucket.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
 
@@ -25,13 +25,8 @@ export async function prepareTarget(connection: Connection, { name, settings }: 
   let refusal = ''
   if (!(await configuredBuckets(connection)).has(name)) {
     const answer = await connection.ask({ method: 'PUT', path: bucketPath(name), json: settings })
-    try {
-      expectJson(answer, BODY.settings)
-      node = answer.origin
-    } catch (error) {
-      if (!(error instanceof CommandError)) throw error
-      refusal = `cannot give ${quote(name)} the settings of the source: ${error.message}`
-    }
+    if (bodyIn(answer, BODY.settings) !== null) node = answer.origin
+    else refusal = `cannot give ${quote(name)} the settings of the source: ${errorOf(answer).message}`
   }
   const bucket = await lookUpTarget(connection, name, node)
   const [held, wanted] = [bucket.settings, settings].map(({ conflict }) => escapeText(String(conflict)))
@@ -169,11 +164,10 @@ export class MirrorTarget {
       const deletions: Deletion[] = []
       for await (const group of readInGroups(open, store)) {
         for (const [key, found] of group) {
-          if (!found.ok && found.problem?.['absent'] === true) this.#count(key, 'unchanged')
-          else if (!found.ok && found.code === 'value-lost') deletions.push({ key })
-          else if (!found.ok) fail(key, found)
-          else if (found.values.length > 0) deletions.push({ key, etag: found.etag })
-          else this.#count(key, 'unchanged')
+          if (isAbsent(found)) this.#count(key, 'unchanged')
+          else if (found.ok) deletions.push({ key, etag: found.etag })
+          else if (found.code === 'value-lost') deletions.push({ key })
+          else fail(key, found)
         }
       }
       const results = await store.delete(deletions)

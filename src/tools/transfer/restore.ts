@@ -7,10 +7,9 @@ import { CommandError, EXIT } from '../command/exit-status.ts'
 import { hintsWarning } from '../command/hints-warning.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
 import { BackupFile } from './backup-format.ts'
-import { holdsKeys } from './bucket-reader.ts'
+import { hasPendingHints, holdsKeys } from './bucket-reader.ts'
 import type { BucketEntry } from './buckets.ts'
-import { warnOfEvictions } from './evictions.ts'
-import { hasPendingHints } from './hints.ts'
+import { evictionWarning } from './evictions.ts'
 import { BrokenInput } from './input/item.ts'
 import { checkFitForPruning, checkPacking, type Contents, describe, verify, warnOfCaveats } from './restore/contents.ts'
 import { KeyFilter } from './restore/key-filter.ts'
@@ -28,20 +27,21 @@ import { openBackup } from './source.ts'
 
 export async function runRestore(file: string, options: RestoreOptions, env: RestoreEnvironment): Promise<void> {
   checkOptions(options)
-  await using baseHandle = await openBase(file, options, env)
+  const request = { file, options, env }
+  await using baseHandle = await openBase(request)
   await using handle = await openBackup(file, env)
-  const backup = await withBase(new BackupFile(handle, (await handle.stat()).size), file, baseHandle, options, env)
+  const backup = await withBase(new BackupFile(handle, (await handle.stat()).size), baseHandle, request)
   const filter = await KeyFilter.of(options, env)
-  const contents = await verify(backup, file, filter, options, env)
+  const contents = await verify(backup, filter, request)
   if (options.prune) checkFitForPruning(contents, env)
-  checkPacking(contents.packing, file, options, env)
+  checkPacking(contents.packing, request)
   const sources = chosenBuckets(contents, options)
   warnOfCaveats(contents.caveats, env)
   // Without `await`, a failure would count as unhandled while the file is being closed.
-  if (options.verify) return await describe(contents, file, options, env)
+  if (options.verify) return await describe(contents, request)
   await using connection = await env.connect()
-  const run: Run = { file, backup, filter, contents, connection, options, env }
-  const planned = await planTargets(connection, sources, options, env.warn)
+  const run: Run = { ...request, backup, filter, contents, connection }
+  const planned = await planTargets(run, sources)
   warnOfTargets(run, planned)
   try {
     if (options.overwrite) await refuseLaterRecords(run, planned)
@@ -125,7 +125,7 @@ async function restoreAndPrune(run: Run, planned: readonly Target[]): Promise<vo
 
 async function restore(run: Run, planned: readonly Target[], pruner: Pruner | null): Promise<void> {
   const { connection, contents, options, env } = run
-  const targets = options.dryRun ? planned : await configureTargets(connection, planned, env.warn)
+  const targets = options.dryRun ? planned : await configureTargets(run, planned)
   if (!options.dryRun && targets.some(({ bucket }) => bucket.isAtomic))
     await raiseRevisions(connection, contents.header, env.warn)
   const report = new Report(run, targets)
@@ -133,8 +133,10 @@ async function restore(run: Run, planned: readonly Target[], pruner: Pruner | nu
   if (report.tally.failed === 0) {
     await connection.confirm()
     await pruner?.prune(targets, report)
-    for (const { bucket } of options.dryRun ? [] : targets)
-      await warnOfEvictions(connection, bucket, report.storedIn.get(bucket.name) ?? 0, env.warn)
+    for (const { bucket } of options.dryRun ? [] : targets) {
+      const warning = await evictionWarning(connection, bucket, report.storedIn.get(bucket.name) ?? 0)
+      if (warning !== null) env.warn(warning)
+    }
   }
   await report.finish()
 }

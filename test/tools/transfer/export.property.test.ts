@@ -7,7 +7,7 @@ import { afterAll, expect, test } from 'vitest'
 import { createHttpServer } from '../../../src/server/http/server.ts'
 import { lineOf } from '../../../src/support/export-record.ts'
 import { LINE_VALUE_BYTES_MAX } from '../../../src/support/protocol/listing-messages.ts'
-import { listPage, PAGE_KEYS_MAX, readKeys } from '../../../src/tools/transfer/bucket-reader.ts'
+import { listPage, PAGE_KEYS_MAX, readResults } from '../../../src/tools/transfer/bucket-reader.ts'
 import { Connection } from '../../../src/tools/transfer/connection.ts'
 import { startCluster } from '../../server/http/in-memory-node.ts'
 import { configure } from '../../system/integration/stored-values.ts'
@@ -24,7 +24,10 @@ async function readEachKey(bucket: string): Promise<{ keys: number; values: numb
   await using connection = await Connection.open([url], {}, 0, expect.unreachable)
   const options = { bucket, prefix: '', levels: ['quorum'], cursor: null } as const
   const { keys } = await listPage(connection, options, PAGE_KEYS_MAX)
-  const records = (await Array.fromAsync(readKeys(connection, keys, options))).flatMap((group) => group.records)
+  const reads = (await Array.fromAsync(readResults(connection, keys, options))).flatMap((group) => [...group])
+  const records = reads.flatMap(([key, read]) =>
+    read.ok && read.values.length > 0 ? { key, values: read.values } : [],
+  )
   const values = records.flatMap((record) => record.values).length
   return { keys: records.length, values, lines: records.map(lineOf).join('').split('\n') }
 }

@@ -12,6 +12,7 @@ import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { run } from '../../../src/tools/cli/program.ts'
 import { openConnection } from '../../../src/tools/cli/transfers/transfer-command.ts'
+import { NO_PROGRESS } from '../../../src/tools/transfer/environment.ts'
 import { runRestore } from '../../../src/tools/transfer/restore.ts'
 import { configure, keyUrl, send, storedTexts } from '../../system/integration/stored-values.ts'
 import {
@@ -282,7 +283,7 @@ test('a prune reads a piped backup, follows the pages of a listing, and shows pr
     input: io.stdin.end(readFileSync(file)),
     output: { isTerminal: false, fd: undefined, write: async () => true },
     ...{ warn() {}, note() {}, hasPrintedMessages: () => false, async summarize() {}, agrees: async () => true },
-    startProgress: async () => ({ update: (_, text) => void updates.push(text), stop() {} }),
+    startProgress: async () => ({ ...NO_PROGRESS, update: (_, text) => void updates.push(text) }),
   })
   expect(updates.join()).toMatch(/checking.*collecting.*1103 keys compared.*3 keys.*500 of 1101 keys deleted/)
   expect(await stored()).toEqual(RESTORED)

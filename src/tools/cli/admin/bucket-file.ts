@@ -9,6 +9,7 @@ import { buffer } from 'node:stream/consumers'
 import { visit } from 'jsonc-parser'
 import type { TSchema } from 'typebox'
 import { Value } from 'typebox/value'
+import { isRecord } from '../../../clients/client/operations.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { unreadableFile } from '../../command/file-errors.ts'
 import { jsonObject, textAt } from '../../command/json-object.ts'
@@ -85,7 +86,7 @@ function refuseRepeatedNames(text: string): void {
 }
 
 function bucketsIn(document: unknown): WantedBucket[] {
-  if (!isObject(document)) throw new UsageError(`it must be an object such as ${EXAMPLE}`)
+  if (!isRecord(document)) throw new UsageError(`it must be an object such as ${EXAMPLE}`)
   const listed = jsonObject(document).get('buckets')
   if (!Array.isArray(listed))
     return Object.entries(document).map(([name, given]) => ({
@@ -95,7 +96,7 @@ function bucketsIn(document: unknown): WantedBucket[] {
     }))
   const buckets = listed.map(listedBucket)
   // No other field of a listing is an object, so this one was meant as a bucket.
-  const [stray] = Object.entries(document).find(([, value]) => isObject(value)) ?? []
+  const [stray] = Object.entries(document).find(([, value]) => isRecord(value)) ?? []
   if (stray !== undefined)
     throw new UsageError(`it has the list "buckets", and also has ${quote(stray)}; move that into the list`)
   for (const [name, entries] of Map.groupBy(buckets, (bucket) => bucket.name))
@@ -117,7 +118,7 @@ function settingsOf(bucket: string, given: unknown): Partial<BucketSettings> {
   return explaining(`in the bucket ${quote(bucket)}`, () => {
     const badName = checkNames(bucket)
     if (badName !== null) throw new UsageError(escapeText(badName.detail))
-    if (!isObject(given)) throw new UsageError(`the settings must be an object, as in ${EXAMPLE}`)
+    if (!isRecord(given)) throw new UsageError(`the settings must be an object, as in ${EXAMPLE}`)
     const changes = new Map<string, unknown>()
     for (const [spelling, value] of Object.entries(given)) {
       const name = propertyOf(spelling) ?? spelling
@@ -133,8 +134,4 @@ function settingsOf(bucket: string, given: unknown): Partial<BucketSettings> {
 
 function isValid(body: object): body is BucketChangesShape {
   return Value.Check(SCHEMA, body)
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
 import { expectJson, failure, hasOutageStatus, isFromNode } from '../../command/answers.ts'
-import { CommandError, NoAnswerError } from '../../command/exit-status.ts'
+import { asResult, CommandError, ignoreFailure, NoAnswerError } from '../../command/exit-status.ts'
 import { BODY } from '../../command/bodies.ts'
 import type { ClusterStatus, MemberStatus, TransfersStatus } from '../../../support/schemas/status.ts'
 import { escapeText } from '../../command/text.ts'
@@ -85,8 +85,8 @@ export class ChangeObserver {
   }
 
   async #ask(node: NodeClient): Promise<Observation> {
-    const headers = { 'expect-cluster': this.#options.cluster.id }
-    const answer = await node.ask('GET', '/v1/transfers', { headers, timeoutMs: ANSWER_TIMEOUT_MS }).catch(asResult)
+    const request = { headers: { 'expect-cluster': this.#options.cluster.id }, timeoutMs: ANSWER_TIMEOUT_MS }
+    const answer = await node.ask('GET', '/v1/transfers', request).catch(asResult(NoAnswerError))
     if (answer instanceof NoAnswerError) return { type: 'silent', error: answer }
     if (hasOutageStatus(answer))
       return isFromNode(answer) ? { type: 'not-ready' } : { type: 'silent', error: failure(answer) }
@@ -113,13 +113,7 @@ export class ChangeObserver {
       const observation = await withNode(memberFlags, io, (one) => this.#ask(one))
       return observation.type === 'silent' ? null : observation
     } catch (error) {
-      if (error instanceof CommandError) return null
-      throw error
+      return ignoreFailure(error)
     }
   }
-}
-
-function asResult(error: unknown): NoAnswerError {
-  if (error instanceof NoAnswerError) return error
-  throw error
 }

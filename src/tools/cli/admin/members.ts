@@ -33,10 +33,7 @@ export function isReachable(member: MemberStatus): boolean {
   return isConnected(member) || member.reachableFrom === 'others'
 }
 
-interface Address {
-  readonly url: string
-  readonly tlsName: string
-}
+type Address = Readonly<Record<'url' | 'tlsName', string>>
 
 /** The member that gave this answer to `GET /v1/cluster`. */
 export function askedIn(cluster: ClusterStatus): MemberStatus | undefined {

@@ -11,18 +11,15 @@ import { CommandError, EXIT, NoAnswerError } from '../../command/exit-status.ts'
 import { BODY } from '../../command/bodies.ts'
 import type { ClusterStatus, MemberReport, MemberStatus } from '../../../support/schemas/status.ts'
 import { counted, escapeText } from '../../command/text.ts'
-import { LOOKUP_TIMEOUT_MS, type NodeClient } from '../connection/node-client.ts'
-import { type NodeFlags, withNode } from '../connection/node-command.ts'
-import { type CommandIo, printJson, printStatus } from '../terminal/command-io.ts'
+import { LOOKUP_TIMEOUT_MS } from '../connection/node-client.ts'
+import { withNode } from '../connection/node-command.ts'
+import { printJson, printStatus } from '../terminal/command-io.ts'
 import { startProgress } from '../terminal/progress.ts'
+import type { ObserverOptions } from './change-observer.ts'
 import { addressOf } from './members.ts'
 import { heldBy, OVERVIEW, reportsIn, totalOf } from './overview.ts'
 
-interface Context {
-  readonly node: NodeClient
-  readonly flags: NodeFlags
-  readonly io: CommandIo
-}
+type Context = Pick<ObserverOptions, 'node' | 'flags' | 'io'>
 
 const READINESS = '/readyz?quorum=true&complete=true'
 const POLL_MS = 500
@@ -47,24 +44,20 @@ export async function requireOkToStop(context: Context, waits: boolean): Promise
 
 /** Polls until no obstacle is left. */
 async function outwait(context: Context): Promise<readonly string[]> {
-  const progress = await startProgress(context.io, false, false)
+  using progress = await startProgress(context.io, false, false)
   let answeredAt = performance.now()
-  try {
-    for (; ; await delay(POLL_MS)) {
-      let obstacles: readonly string[]
-      try {
-        obstacles = await obstaclesNow(context)
-        answeredAt = performance.now()
-      } catch (error) {
-        const mayBeRestarting = performance.now() - answeredAt < SILENCE_MS_MAX
-        if (!isSilence(error) || !mayBeRestarting) throw error
-        obstacles = [`${error.origin} does not answer`]
-      }
-      if (obstacles.length === 0) return obstacles
-      progress.update(null, `waiting, because ${obstacles.join('; ')}`)
+  for (; ; await delay(POLL_MS)) {
+    let obstacles: readonly string[]
+    try {
+      obstacles = await obstaclesNow(context)
+      answeredAt = performance.now()
+    } catch (error) {
+      const mayBeRestarting = performance.now() - answeredAt < SILENCE_MS_MAX
+      if (!isSilence(error) || !mayBeRestarting) throw error
+      obstacles = [`${error.origin} does not answer`]
     }
-  } finally {
-    progress.stop()
+    if (obstacles.length === 0) return obstacles
+    progress.update(null, `waiting, because ${obstacles.join('; ')}`)
   }
 }
 

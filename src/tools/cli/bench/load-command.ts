@@ -152,7 +152,7 @@ async function runPhases<Result>(
     return result
   } finally {
     stopListening()
-    await Promise.all(nodes.map((node) => node.close()))
+    await Promise.all(nodes.map((node) => node[Symbol.asyncDispose]()))
   }
 }
 

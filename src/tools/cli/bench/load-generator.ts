@@ -1,20 +1,10 @@
 // Generates a closed-loop load of reads and writes for `quorate bench` and measures it at the client.
 // Each worker owns its keys and overwrites them under their causal context, so the load creates no siblings.
 
-import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { type Answer, expectSuccess } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
-import {
-  deleteKeys,
-  FAILURE_PAUSE_MS,
-  type Key,
-  keysOfWorkers,
-  type Load,
-  type LoadShape,
-  newKeyPrefix,
-  valueHeaders,
-} from './load.ts'
+import { deleteKeys, FAILURE_PAUSE_MS, type Key, keysOfWorkers, Load, type LoadShape, valueHeaders } from './load.ts'
 import { FailureCounts, type OperationStats, Recorder } from './load-stats.ts'
 import type { NodeClient } from '../connection/node-client.ts'
 
@@ -38,17 +28,12 @@ interface Worker {
   readonly keys: readonly Key[]
 }
 
-export class LoadGenerator implements Load<LoadResult> {
-  readonly keyPrefix: string = newKeyPrefix()
-  readonly #plan: LoadPlan
+export class LoadGenerator extends Load<LoadResult, LoadPlan> {
   readonly #workers: readonly Worker[]
-  readonly #value: Buffer
   readonly #writeHeaders: LoadPlan['headers']
-  #stopped = false
 
   constructor(nodes: readonly NodeClient[], plan: LoadPlan) {
-    this.#plan = plan
-    this.#value = randomBytes(plan.valueBytes)
+    super(plan)
     this.#writeHeaders = { ...plan.headers, ...valueHeaders(plan) }
     this.#workers = keysOfWorkers(this.keyPrefix, plan).map((keys, worker) => ({
       node: nodes[worker % nodes.length] as NodeClient,
@@ -56,28 +41,24 @@ export class LoadGenerator implements Load<LoadResult> {
     }))
   }
 
-  stop(): void {
-    this.#stopped = true
-  }
-
   /** Writes every key once, unmeasured. Throws the first failure. */
   async prepare(): Promise<void> {
     const errors: unknown[] = []
     const work = async ({ node, keys }: Worker): Promise<void> => {
-      for (const key of keys) if (!this.#stopped && errors.length === 0) await this.#write(node, key)
+      for (const key of keys) if (!this.isStopped && errors.length === 0) await this.#write(node, key)
     }
     await Promise.all(this.#workers.map((worker) => work(worker).catch((error: unknown) => errors.push(error))))
     if (errors.length > 0) throw errors[0]
   }
 
   async measure(onProgress: (fraction: number) => void): Promise<LoadResult> {
-    const { durationMs, readFraction } = this.#plan
+    const { durationMs, readFraction } = this.shape
     const reads = new Recorder()
     const writes = new Recorder()
     const failures = new FailureCounts()
     const startedAt = performance.now()
     const work = async ({ node, keys }: Worker): Promise<void> => {
-      for (let now = performance.now(); !this.#stopped && now - startedAt < durationMs; now = performance.now()) {
+      for (let now = performance.now(); !this.isStopped && now - startedAt < durationMs; now = performance.now()) {
         const key = keys[Math.floor(Math.random() * keys.length)] as Key
         const recorder = Math.random() < readFraction ? reads : writes
         try {
@@ -107,7 +88,7 @@ export class LoadGenerator implements Load<LoadResult> {
   }
 
   async #read(node: NodeClient, key: Key): Promise<Answer> {
-    const answer = await node.ask('GET', key.path, { headers: this.#plan.headers })
+    const answer = await node.ask('GET', key.path, { headers: this.shape.headers })
     // 300 lists siblings, which a write with an unknown outcome can leave.
     expectSuccess(answer, false)
     return answer
@@ -117,7 +98,7 @@ export class LoadGenerator implements Load<LoadResult> {
     const headers = { ...this.#writeHeaders, 'quorate-context': key.context ?? undefined }
     // A failed write may still have been stored, so the next one must supersede whatever is there.
     key.context = 'latest'
-    const answer = await node.ask('PUT', key.path, { headers, body: this.#value })
+    const answer = await node.ask('PUT', key.path, { headers, body: this.value })
     expectSuccess(answer, false)
     key.context = answer.headers.get('quorate-context') ?? key.context
     return answer

@@ -13,16 +13,29 @@ export interface LoadShape {
   readonly durationMs: number
 }
 
-export interface Load<Result> {
-  readonly keyPrefix: string
+export abstract class Load<Result, Shape extends LoadShape = LoadShape> {
+  /** Unique to a run, so that no existing key is touched. */
+  readonly keyPrefix: string = `bench-${randomBytes(6).toString('hex')}-`
+  protected readonly shape: Shape
+  protected readonly value: Buffer
+  protected isStopped = false
+
+  constructor(shape: Shape) {
+    this.shape = shape
+    this.value = randomBytes(shape.valueBytes)
+  }
+
   /** Makes the requests that are not measured. Throws if the load cannot run. */
-  prepare(): Promise<void>
+  abstract prepare(): Promise<void>
   /** `onProgress` gets the fraction of the duration that has passed. */
-  measure(onProgress: (fraction: number) => void): Promise<Result>
-  /** Ends `prepare` and `measure` after the requests in flight. */
-  stop(): void
+  abstract measure(onProgress: (fraction: number) => void): Promise<Result>
   /** Deletes the keys that were written. Returns false if some may remain. */
-  cleanUp(): Promise<boolean>
+  abstract cleanUp(): Promise<boolean>
+
+  /** Ends `prepare` and `measure` after the requests in flight. */
+  stop(): void {
+    this.isStopped = true
+  }
 }
 
 export interface Key {
@@ -36,11 +49,6 @@ export const FAILURE_PAUSE_MS = 50
 /** The values expire this long after the measurement, in case the command is killed before it deletes them. */
 const TTL_MARGIN_SECONDS = 3600
 const DELETE_TIMEOUT_MS = 15_000
-
-/** Unique to a run, so that no existing key is touched. */
-export function newKeyPrefix(): string {
-  return `bench-${randomBytes(6).toString('hex')}-`
-}
 
 export function keysOfWorkers(prefix: string, { bucket, keys, concurrency }: LoadShape): Key[][] {
   return Array.from({ length: concurrency }, (_, worker) =>

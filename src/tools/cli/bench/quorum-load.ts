@@ -7,22 +7,13 @@
 // The pairs take short turns. If each had one long run, the first pair would be slowed by code that is not yet
 // optimized, and each checkpoint would slow only the pair that happened to be running.
 
-import { randomBytes, randomInt } from 'node:crypto'
+import { randomInt } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { kvPath } from '../../../clients/client/transport/http.ts'
 import { type Answer, failure, isFromNode, jsonBody, problemIn } from '../../command/answers.ts'
 import { type CommandError, NoAnswerError } from '../../command/exit-status.ts'
 import { jsonObject, objectsAt } from '../../command/json-object.ts'
-import {
-  deleteKeys,
-  FAILURE_PAUSE_MS,
-  type Key,
-  keysOfWorkers,
-  type Load,
-  type LoadShape,
-  newKeyPrefix,
-  valueHeaders,
-} from './load.ts'
+import { deleteKeys, FAILURE_PAUSE_MS, type Key, keysOfWorkers, Load, type LoadShape, valueHeaders } from './load.ts'
 import { FailureCounts, type Latencies, Recorder } from './load-stats.ts'
 import type { AskOptions, NodeClient } from '../connection/node-client.ts'
 
@@ -51,9 +42,7 @@ export interface QuorumResult {
   readonly failures: Readonly<Record<string, number>>
 }
 
-interface Pair {
-  readonly r: NamedLevel
-  readonly w: NamedLevel
+interface Pair extends Pick<PairResult, 'r' | 'w'> {
   readonly reads: Recorder
   readonly writes: Recorder
   stale: number
@@ -76,33 +65,24 @@ interface Worker {
   readonly givenUp: Key[]
 }
 
-export class QuorumLoad implements Load<QuorumResult> {
-  readonly keyPrefix: string = newKeyPrefix()
-  readonly #shape: LoadShape
+export class QuorumLoad extends Load<QuorumResult> {
   readonly #workers: readonly Worker[]
-  readonly #value: Buffer
   /** Never empty. A node that does not answer is dropped, as long as two others remain for the rounds. */
   #nodes: readonly NodeClient[]
   #lastAnswering: NodeClient
   #rounds = 0
-  #stopped = false
 
   constructor(nodes: readonly NodeClient[], shape: LoadShape) {
+    super(shape)
     this.#nodes = nodes
     this.#lastAnswering = nodes[0] as NodeClient
-    this.#shape = shape
-    this.#value = randomBytes(shape.valueBytes)
     this.#workers = keysOfWorkers(this.keyPrefix, shape).map((keys) => ({ keys, givenUp: [] }))
-  }
-
-  stop(): void {
-    this.#stopped = true
   }
 
   /** Warms up the connections and the nodes. Throws if a node refuses the requests for good, as with a wrong token. */
   async prepare(): Promise<void> {
     const refusals: CommandError[] = []
-    const warmUpMs = Math.min(this.#shape.durationMs / 5, WARM_UP_MS_MAX)
+    const warmUpMs = Math.min(this.shape.durationMs / 5, WARM_UP_MS_MAX)
     await this.#takeTurn(newPair('quorum', 'quorum'), warmUpMs, (error, status) => {
       if (status === null || status === 429 || status >= 500) return
       refusals.push(error)
@@ -113,7 +93,7 @@ export class QuorumLoad implements Load<QuorumResult> {
 
   /** Every pair gets the same number of turns, even if slow requests take that beyond the duration. */
   async measure(onProgress: (fraction: number) => void): Promise<QuorumResult> {
-    const { durationMs } = this.#shape
+    const { durationMs } = this.shape
     const pairs = LEVELS.flatMap((r) => LEVELS.map((w) => newPair(r, w)))
     const failures = new FailureCounts()
     const msPerPair = durationMs / pairs.length
@@ -125,7 +105,7 @@ export class QuorumLoad implements Load<QuorumResult> {
         await this.#takeTurn(pair, turnMs, (error) => failures.add(error))
         onProgress(Math.min(1, elapsedMs() / durationMs))
       }
-    } while (!this.#stopped && elapsedMs() < durationMs)
+    } while (!this.isStopped && elapsedMs() < durationMs)
     return { seconds: elapsedMs() / 1000, quorums: pairs.map(resultOf), failures: failures.byReason() }
   }
 
@@ -138,7 +118,7 @@ export class QuorumLoad implements Load<QuorumResult> {
   async #takeTurn(pair: Pair, turnMs: number, onFailure: OnFailure): Promise<void> {
     const endsAt = performance.now() + turnMs
     const work = async (worker: Worker): Promise<void> => {
-      while (!this.#stopped) {
+      while (!this.isStopped) {
         const failed = await this.#playRound(worker, pair)
         if (failed !== null) {
           if (failed instanceof NoAnswerError) onFailure(failed, null)
@@ -158,9 +138,9 @@ export class QuorumLoad implements Load<QuorumResult> {
     const key = keys[index] as Key
     const writer = this.#nodeOtherThan(null)
     const written = await this.#send(writer, 'PUT', key, pair.writes, {
-      body: this.#value,
+      body: this.value,
       headers: {
-        ...valueHeaders(this.#shape),
+        ...valueHeaders(this.shape),
         'quorate-w': pair.w,
         'quorate-context': key.context ?? undefined,
         [ROUND_HEADER]: round,
@@ -169,7 +149,7 @@ export class QuorumLoad implements Load<QuorumResult> {
     if (!written.isSuccess) {
       if (mayBeApplied(written.outcome)) {
         if (givenUp.length < GIVEN_UP_MAX) givenUp.push({ path: key.path, context: 'latest' })
-        keys[index] = { path: kvPath(this.#shape.bucket, `${this.keyPrefix}after-${round}`), context: null }
+        keys[index] = { path: kvPath(this.shape.bucket, `${this.keyPrefix}after-${round}`), context: null }
       }
       return written.outcome
     }

@@ -102,27 +102,23 @@ export function register(command: Command, io: CommandIo): void {
     .option('--force', FORCE)
     .option('--wait', WAIT)
     .option('-y, --yes', 'remove a reachable member without asking, as a script must')
-    .action(
-      (named: readonly string[], { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
-        withMembers(remove, io, named, async (context) => {
-          for (const name of named) await confirmRemoval(context.cluster, io, name, { force, yes })
-          // The change cannot finish while another dead member is still expected to take part.
-          for (const name of named) await change(context, 'POST', `${memberPath(name)}/remove`, { force })
-          await awaitGoal(context, { type: 'remove', members: named })
-        }),
+    .action((named: readonly string[], { force = false, yes = false }: ChangeFlags, remove: Command) =>
+      withMembers(remove, io, named, async (context) => {
+        for (const name of named) await confirmRemoval(context, name, { force, yes })
+        // The change cannot finish while another dead member is still expected to take part.
+        for (const name of named) await change(context, 'POST', `${memberPath(name)}/remove`, { force })
+        await awaitGoal(context, { type: 'remove', members: named })
+      }),
     )
   subcommand('replace', 'let a new node take over the partitions of a member, dead or alive')
     .argument('<member>')
     .requiredOption('--with <name>', 'the new node; start it with --join, before or after this command')
     .option('--force', FORCE)
     .option('--wait', WAIT)
-    .action((member: string, given: { with: string; force?: boolean }, replace: Command) =>
+    .action((member: string, { with: replacement, force = false }: ChangeFlags & { with: string }, replace: Command) =>
       withMembers(replace, io, [member], async (context) => {
-        await change(context, 'POST', `${memberPath(member)}/replace`, {
-          with: given.with,
-          force: given.force ?? false,
-        })
-        await awaitGoal(context, { type: 'replace', member, replacement: given.with })
+        await change(context, 'POST', `${memberPath(member)}/replace`, { with: replacement, force })
+        await awaitGoal(context, { type: 'replace', member, replacement })
       }),
     )
   subcommand('cancel', 'withdraw a replacement that has not begun to move data')
@@ -152,6 +148,7 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
+type ChangeFlags = { readonly force?: boolean; readonly yes?: boolean }
 type Planned = 'join' | 'leave' | 'remove' | 'replace' | 'weigh' | 'zone'
 
 function splitPair(flag: string, pair: string): readonly [string, string] {
@@ -187,12 +184,7 @@ async function refusalInWords(node: NodeClient, removed: readonly string[], repl
  * Warns, and asks the user, before a reachable member is removed. Removal skips the handover, so a member that still
  * runs should leave instead. Throws if the user declines.
  */
-async function confirmRemoval(
-  cluster: ClusterStatus,
-  io: CommandIo,
-  name: string,
-  { force, yes }: Readonly<Record<'force' | 'yes', boolean>>,
-): Promise<void> {
+async function confirmRemoval({ cluster, io }: Context, name: string, { force, yes }: ChangeFlags): Promise<void> {
   const member = findMember(cluster, name)
   if (member === undefined || !isReachable(member)) return
   const isJoining = cluster.change?.joining.includes(name)

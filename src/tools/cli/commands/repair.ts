@@ -16,51 +16,38 @@ import type { NodeClient } from '../connection/node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
 import { awaitScrub, readValueStats, type ScrubResult } from '../admin/scrub-wait.ts'
 
-interface RepairFlags {
-  readonly status?: boolean
-  readonly wait?: boolean
-  readonly acceptLoss?: boolean
-  readonly compact?: boolean
-}
+type RepairFlags = Partial<Record<'status' | 'wait' | 'acceptLoss' | 'compact', boolean>>
 
 export function register(command: Command, io: CommandIo): void {
+  // Each option conflicts with those before it.
+  const modes = [
+    new Option('--status', 'show the anti-entropy status without starting a round'),
+    new Option('--wait', 'also wait until the values on disk are scrubbed and repaired'),
+    new Option('--accept-loss', 'accept that keys are lost, which ends the warning and the errors'),
+    new Option('--compact', "erase deleted and overwritten values from all members' files, and wait for that"),
+  ]
   addNodeFlags(command)
-    .option('--status', 'show the anti-entropy status without starting a round')
-    .addOption(new Option('--wait', 'also wait until the values on disk are scrubbed and repaired').conflicts('status'))
-    .addOption(
-      new Option('--accept-loss', 'accept that keys are lost, which ends the warning and the errors').conflicts([
-        'status',
-        'wait',
-      ]),
-    )
-    .addOption(
-      new Option(
-        '--compact',
-        "erase deleted and overwritten values from all members' files, and wait for that",
-      ).conflicts(['status', 'wait', 'acceptLoss']),
-    )
-    .action(({ status, wait, acceptLoss, compact: compacts }: RepairFlags) =>
-      withNode(nodeFlags(command), io, async (node) => {
-        if (status) return present(node, io, await node.askJson('GET', '/v1/repair', BODY.repair), showRepair)
-        if (acceptLoss)
-          return present(
-            node,
-            io,
-            await node.askJson('POST', '/v1/repair/accept-loss', BODY.acceptedLosses),
-            showAccepted,
-          )
-        if (compacts) return compact(node, io)
-        const before = wait ? await readValueStats(node) : null
-        const round = await runRound(node)
-        const { repair } = round
-        const { failed } = repair
-        const scrub = before && (await awaitScrub(node, io, before))
-        await present(node, io, scrub ? { ...repair, scrub } : repair, showRepair)
-        if (failed.length > 0) throw new CommandError(`this round failed with ${escapeText(failed.join('; '))}`)
-        reportSkipped(io, node.origin, round)
-        if (scrub) checkScrub(scrub)
-      }),
-    )
+  for (const [at, mode] of modes.entries())
+    command.addOption(mode.conflicts(modes.slice(0, at).map((other) => other.attributeName())))
+  command.action(({ status, wait, acceptLoss, compact: compacts }: RepairFlags) =>
+    withNode(nodeFlags(command), io, async (node) => {
+      if (status) return present(node, io, await node.askJson('GET', '/v1/repair', BODY.repair), showRepair)
+      if (acceptLoss) {
+        const accepted = await node.askJson('POST', '/v1/repair/accept-loss', BODY.acceptedLosses)
+        return present(node, io, accepted, showAccepted)
+      }
+      if (compacts) return compact(node, io)
+      const before = wait ? await readValueStats(node) : null
+      const round = await runRound(node)
+      const { repair } = round
+      const { failed } = repair
+      const scrub = before && (await awaitScrub(node, io, before))
+      await present(node, io, scrub ? { ...repair, scrub } : repair, showRepair)
+      if (failed.length > 0) throw new CommandError(`this round failed with ${escapeText(failed.join('; '))}`)
+      reportSkipped(io, node.origin, round)
+      if (scrub) checkScrub(scrub)
+    }),
+  )
 }
 
 interface Round {

@@ -9,7 +9,7 @@ import { ClusterAgent } from '../../command/agent.ts'
 import { type Answer, answerOf, expectJson } from '../../command/answers.ts'
 import type { BodyCheck } from '../../command/bodies.ts'
 import type { Credentials } from '../../command/credentials.ts'
-import { CommandError, NoAnswerError } from '../../command/exit-status.ts'
+import { ignoreFailure, NoAnswerError } from '../../command/exit-status.ts'
 import { noAnswer } from '../../command/wrong-endpoint.ts'
 import { originOf } from './node-url.ts'
 
@@ -63,24 +63,15 @@ export class NodeClient implements AsyncDisposable {
   }
 
   /** Fetches optional data, such as the facts for a warning. Returns null on any failure. */
-  async lookUp<Body>(path: string, isExpected: BodyCheck<Body>): Promise<Body | null> {
-    try {
-      return await this.askJson('GET', path, isExpected, { timeoutMs: LOOKUP_TIMEOUT_MS })
-    } catch (error) {
-      if (error instanceof CommandError) return null
-      throw error
-    }
+  lookUp<Body>(path: string, isExpected: BodyCheck<Body>): Promise<Body | null> {
+    return this.askJson('GET', path, isExpected, { timeoutMs: LOOKUP_TIMEOUT_MS }).catch(ignoreFailure)
   }
 
   /** Abandons the requests in flight. */
-  async close(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     this.#closing.abort()
     await this.#client.close()
     await this.#agent[Symbol.asyncDispose]()
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close()
   }
 }
 

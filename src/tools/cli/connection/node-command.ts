@@ -72,12 +72,8 @@ export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: N
     )
   // The HTTP client takes longer to load than everything else, so it is loaded only when needed.
   const clients = await import('./node-client.ts')
-  const node = new clients.NodeClient(origin, await credentialsOf(flags, io), flags.json)
-  try {
-    return await use(node)
-  } finally {
-    await node.close()
-  }
+  await using node = new clients.NodeClient(origin, await credentialsOf(flags, io), flags.json)
+  return await use(node)
 }
 
 /**

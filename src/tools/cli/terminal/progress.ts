@@ -2,7 +2,7 @@
 // has changed.
 
 import { escapeText } from '../../command/text.ts'
-import type { Progress } from '../../transfer/environment.ts'
+import { NO_PROGRESS, type Progress } from '../../transfer/environment.ts'
 import { printStatus, type CommandIo } from './command-io.ts'
 
 const LINE_INTERVAL_MS = 2_000
@@ -10,7 +10,7 @@ const BAR_INTERVAL_MS = 100
 
 /** Starts showing progress. `hasEnd` is false if the total is unknown; a terminal then shows the text without a bar. */
 export async function startProgress(io: CommandIo, quiet: boolean, hasEnd = true): Promise<Progress> {
-  if (quiet) return { update() {}, stop() {} }
+  if (quiet) return NO_PROGRESS
   if (!io.stderr.isTTY) return plainLines(io)
   const { default: progress } = await import('cli-progress')
   const format = hasEnd ? '{bar} {percent} {text}' : '{text}'
@@ -28,6 +28,7 @@ export async function startProgress(io: CommandIo, quiet: boolean, hasEnd = true
       if (due()) bar.update(fraction ?? 0, { text: escapeText(text), percent: percentOf(fraction) })
     },
     stop: () => bar.stop(),
+    [Symbol.dispose]: () => bar.stop(),
   }
 }
 
@@ -36,13 +37,13 @@ function plainLines(io: CommandIo): Progress {
   due()
   let last = ''
   return {
+    ...NO_PROGRESS,
     update(fraction, text) {
       if (!due()) return
       const line = `${percentOf(fraction)} ${text}`.trimStart()
       if (line !== last) printStatus(io, line)
       last = line
     },
-    stop() {},
   }
 }
 

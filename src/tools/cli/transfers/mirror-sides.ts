@@ -5,6 +5,7 @@
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import type { MirrorOptions, Side } from '../../transfer/mirror-loop.ts'
 import { type CommandIo, warn } from '../terminal/command-io.ts'
+import type { CredentialFlags } from '../connection/credentials.ts'
 import type { NodeFlags } from '../connection/node-command.ts'
 import { every } from '../terminal/progress.ts'
 import { openConnection } from './transfer-command.ts'
@@ -17,13 +18,10 @@ export interface SideFlags
 }
 
 /** One set of connection options. `flag` and `variable` are their prefixes, such as `--from-` and `QUORATE_FROM_`. */
-interface Given {
+interface Given extends CredentialFlags {
   readonly flag: string
   readonly variable: string
   readonly url: string | undefined
-  readonly token: string | undefined
-  readonly tlsCa: string | undefined
-  readonly tlsName: string | undefined
 }
 
 const WARNING_MS = 10_000
@@ -45,14 +43,12 @@ function isOneCluster({ into, from, to }: SideFlags): boolean {
 
 export async function openSide(side: SideName, flags: SideFlags, io: CommandIo): Promise<Side> {
   const variableOf = ({ variable }: Given, name: string): string | undefined => io.env[variable + name]
-  const address = firstGiven(side, flags, ({ url }) => url !== undefined)
-  const access = firstGiven(
-    side,
-    flags,
-    (one) => one.token !== undefined || ['TOKEN', 'TOKEN_FILE'].some((name) => variableOf(one, name)),
-  )
-  const trust = firstGiven(side, flags, (one) => one.tlsCa !== undefined || Boolean(variableOf(one, 'TLS_CA')))
-  const { tlsName } = firstGiven(side, flags, (one) => one.tlsName !== undefined)
+  const isSet = (given: Given, name: string): boolean => Boolean(variableOf(given, name))
+  const first = (hasSetting: (given: Given) => boolean): Given => firstGiven(side, flags, hasSetting)
+  const address = first(({ url }) => url !== undefined)
+  const access = first((one) => one.token !== undefined || isSet(one, 'TOKEN') || isSet(one, 'TOKEN_FILE'))
+  const trust = first((one) => one.tlsCa !== undefined || isSet(one, 'TLS_CA'))
+  const { tlsName } = first((one) => one.tlsName !== undefined)
   const name = side === 'from' ? 'source' : 'target'
   // Shared error messages name the usual flags and variables.
   const reworded = (message: string): string =>

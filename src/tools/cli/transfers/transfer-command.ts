@@ -24,13 +24,8 @@ interface TransferFlags extends NodeFlags {
 }
 
 export async function openConnection(flags: TransferFlags, io: CommandIo, onWarning: Warn): Promise<Connection> {
-  const connections = await import('../../transfer/connection.ts')
-  return connections.Connection.open(
-    originsOf(flags, io),
-    await credentialsOf(flags, io),
-    flags.retryFor * 1000,
-    onWarning,
-  )
+  const { Connection } = await import('../../transfer/connection.ts')
+  return Connection.open(originsOf(flags, io), await credentialsOf(flags, io), flags.retryFor * 1000, onWarning)
 }
 
 export function environmentOf(command: Command, io: CommandIo): Environment {

@@ -12,15 +12,13 @@ import { readSnapshot, SnapshotLost } from './snapshot.ts'
 
 /** Advances `position` to the end, or to the end of the page after which the snapshot is lost, and returns why it was. */
 export async function copyRecords(run: Run, position: Position): Promise<string | null> {
-  const progress = await run.env.startProgress(run.output.partialPath === null)
+  using progress = await run.env.startProgress(run.output.partialPath === null)
   try {
     for (const bucket of position.buckets.slice(position.index)) await copyBucket(run, position, bucket, progress)
     return null
   } catch (error) {
     if (error instanceof SnapshotLost) return error.message
     throw error
-  } finally {
-    progress.stop()
   }
 }
 
@@ -72,7 +70,7 @@ async function readerOf(run: Run, position: Position, bucket: string): Promise<A
   const { layout, options, connection, env } = run
   const { snapshot, cursor } = position
   const range = { bucket, prefix: layout.prefix, cursor }
-  if (snapshot.type === 'reading') return readSnapshot(connection, snapshot.id, range)
+  if (snapshot.type === 'reading') return readSnapshot(connection, { ...range, id: snapshot.id })
   const found = await lookUpBucket(connection, bucket)
   if (options.r !== undefined && !seesStrictWrites(found, options.r) && !position.isSalvaged) {
     env.warn(`the ${layout.command} ${SALVAGED}`)

@@ -1,20 +1,17 @@
 // What sets a backup apart from an export. Both write the records of some buckets as lines. A backup adds a header, a
-// line before each bucket and a checksum, and is always compressed.
+// line before each bucket and a checksum, and is always compressed. A differential backup has only the records that
+// differ from its base.
 
 import { type BaseReference, bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
-import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from '../buckets.ts'
+import { allBuckets, type BucketEntry, configuredBuckets, type Listing, lookUpBucket } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
+import type { BaseReader } from '../differential/base.ts'
 import type { Output } from '../output.ts'
 import { revisionFloorOf } from '../revisions.ts'
 import type { CheckedBase } from './base-checks.ts'
+import { DifferenceSink } from './difference-sink.ts'
 import type { Position } from './position.ts'
 import { allRecords, type RecordSink, type WriteLines } from './record-sink.ts'
-
-export interface Listing {
-  readonly buckets: readonly BucketEntry[]
-  /** Some buckets may be missing. */
-  readonly isPartial?: boolean
-}
 
 export interface Layout {
   readonly command: 'export' | 'backup'
@@ -90,6 +87,33 @@ export function backupLayout(names: readonly string[], isSalvage: boolean, base?
     openSink: (write) => Promise.resolve(allRecords(write)),
     encode: compress,
     end: endBackup,
+  }
+}
+
+export function differentialLayout(
+  names: readonly string[],
+  isSalvage: boolean,
+  base: CheckedBase,
+  reader: BaseReader,
+): Layout {
+  const full = backupLayout(names, isSalvage, base.reference)
+  return {
+    ...full,
+    base,
+    job: (clusterId) => JSON.stringify(['differential backup', clusterId, names, base.reference.sha256]),
+    async list(connection) {
+      const listing = await full.list(connection)
+      if (names.length > 0 || !(listing.isPartial === true || connection.losses.hasDamage)) return listing
+      // An unconfigured bucket is listed only if it has keys, and all its keys may be unreadable. So the base's
+      // unconfigured buckets are added to the list.
+      const buckets = [...listing.buckets]
+      const listed = new Set(buckets.map(({ name }) => name))
+      for (const { name, configured } of base.header.buckets)
+        if (!configured && !listed.has(name))
+          buckets.push({ name, configured, settings: (await lookUpBucket(connection, name)).settings })
+      return { ...listing, buckets }
+    },
+    openSink: (write, position, connection) => new DifferenceSink(reader, write, position, connection).seek(),
   }
 }
 

@@ -97,7 +97,7 @@ class JsonReader {
 
   async #isFirstOfLines(): Promise<boolean> {
     const window = this.#window
-    const end = await this.#measure(new ValueScanner(), FIRST_LINE_BYTES_MAX)
+    const end = await this.#measure(FIRST_LINE_BYTES_MAX)
     if (typeof end !== 'number' || window.bytes.subarray(0, end).some(isLineBreak)) return false
     let at = end
     while (at < end + 4096 && (await window.fillTo(at + 1)) && (window.bytes[at] ?? 0) <= SPACE) at++
@@ -142,7 +142,7 @@ class JsonReader {
       if (name === null) yield await this.#giveUp(container, line, 'a member must start with a quoted name and a colon')
       else if (typeof name === 'string') yield* this.#item(container, name)
       else {
-        await this.#discard(new ValueScanner())
+        await this.#discard()
         yield name
       }
     }
@@ -152,26 +152,20 @@ class JsonReader {
   async *#item(container: Container, key?: string): Items {
     const window = this.#window
     const { line } = window
-    const scanner = new ValueScanner()
-    let end = await this.#measure(scanner, ITEM_BYTES_MAX)
+    let end = await this.#measure(ITEM_BYTES_MAX)
     if (end === 'too-large' && SIBLINGS_ITEM_START.test(window.bytes.toString('latin1', 0, 8192)))
-      end = await this.#measure(new ValueScanner(), SIBLINGS_ITEM_BYTES_MAX)
+      end = await this.#measure(SIBLINGS_ITEM_BYTES_MAX)
     if (end === 'too-large') {
       yield { type: 'bad', line, reason: TOO_LARGE }
-      if (!(await this.#discard(new ValueScanner()))) await this.#giveUp(container, line, '')
-      return
-    }
-    if (typeof end !== 'number') {
-      const isBare = !isOpening(window.bytes[0])
-      yield await this.#giveUp(
-        container,
-        line,
-        `a ${end === 'unclosed-quote' ? 'quote' : 'bracket'} is not closed`,
-        isBare,
-      )
+      if (!(await this.#discard())) await this.#giveUp(container, line, '')
       return
     }
     const isBare = !isOpening(window.bytes[0])
+    if (typeof end !== 'number') {
+      const unclosed = end === 'unclosed-quote' ? 'quote' : 'bracket'
+      yield await this.#giveUp(container, line, `a ${unclosed} is not closed`, isBare)
+      return
+    }
     const bytes = window.consume(end)
     let item = parse(bytes, line, key)
     if (item.type === 'item' && !(await this.#isFollowedWell(container, isBare)))
@@ -198,8 +192,9 @@ class JsonReader {
   }
 
   /** Looks for the end of the value at the start of the window, and consumes nothing. */
-  async #measure(scanner: ValueScanner, bytesMax: number): Promise<ScanResult | 'too-large'> {
+  async #measure(bytesMax: number): Promise<ScanResult | 'too-large'> {
     const window = this.#window
+    const scanner = new ValueScanner()
     for (let seen = 0; ;) {
       const result = scanner.scan(window.bytes, seen)
       if (result !== 'unfinished') return typeof result === 'number' && result > bytesMax ? 'too-large' : result
@@ -210,8 +205,9 @@ class JsonReader {
   }
 
   /** Consumes a value of any size. Returns false if it is malformed; the window then starts inside of it. */
-  async #discard(scanner: ValueScanner): Promise<boolean> {
+  async #discard(): Promise<boolean> {
     const window = this.#window
+    const scanner = new ValueScanner()
     for (;;) {
       const result = scanner.scan(window.bytes, 0)
       if (typeof result === 'number') window.consume(result)
@@ -242,7 +238,7 @@ class JsonReader {
   async #name(): Promise<string | BadItem | null> {
     const window = this.#window
     const { line } = window
-    const end = window.bytes[0] === QUOTE ? await this.#measure(new ValueScanner(), ITEM_BYTES_MAX) : null
+    const end = window.bytes[0] === QUOTE ? await this.#measure(ITEM_BYTES_MAX) : null
     if (typeof end !== 'number') return null
     const name = parse(window.consume(end), line)
     if ((await this.#peek()) !== COLON) return null
@@ -277,7 +273,7 @@ class JsonReader {
     while ((await this.#peek()) !== CLOSE_BRACE) {
       const name = await this.#name()
       if (typeof name === 'string' && isWanted(name)) return name
-      if (name === null || !(await this.#discard(new ValueScanner())))
+      if (name === null || !(await this.#discard()))
         throw new BrokenInput(`line ${this.#window.line}: the object around the items is not valid JSON, or truncated`)
     }
     this.#window.consume(1)

@@ -12,8 +12,8 @@ import { ByteWindow } from './byte-window.ts'
 import { toUtf8 } from './decoding.ts'
 import { conversionAdvice, isRedisCommands, REDIS_COMMANDS } from './foreign-exports.ts'
 import { type BadItem, ID_FIELDS, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
-import { readJson } from './json-reader.ts'
-import type { Header } from './table-layout.ts'
+import { type JsonOptions, readJson } from './json-reader.ts'
+import type { TableOptions } from './table-layout.ts'
 import { readTable, sampleOf } from './table-reader.ts'
 import type { Quoting } from './table-rows.ts'
 import {
@@ -27,9 +27,11 @@ import {
   toRecord,
 } from './to-record.ts'
 
+type GivenTableOptions = Pick<TableOptions, 'delimiter' | 'headerLine' | 'columns' | 'shortRows' | 'onHeader'>
+
 export type Format = 'json' | 'jsonl' | 'csv' | 'tsv'
 
-export interface InputOptions {
+export interface InputOptions extends Omit<JsonOptions, 'isLines'>, GivenTableOptions {
   /** The file's name, whose extension is a hint at the format. */
   readonly name: string
   /** How to form the key of an item, from `--key-field`, `--key-template` or `--key-position`. */
@@ -38,15 +40,7 @@ export interface InputOptions {
   readonly partialKeys?: boolean | undefined
   readonly format?: Format
   readonly encoding?: string
-  readonly entries?: boolean
-  readonly itemsField?: string
-  readonly delimiter?: string
   readonly quote?: Quoting
-  readonly headerLine?: number
-  readonly columns?: readonly string[]
-  readonly shortRows?: boolean
-  /** Gets the row that is taken as a table's header. */
-  readonly onHeader?: (header: Header) => void
 }
 
 /** The result for one item: its record, or why it has none. `label` locates the item in messages, as in "line 7". */
@@ -168,9 +162,8 @@ async function itemsOf(
       delimiter: delimiter ?? (format === 'tsv' ? '\t' : undefined),
       likelyDelimiter: named === 'tsv' ? '\t' : undefined,
       keyColumns: fieldsOfRule(rule),
-      onHeader: options.onHeader,
     }
-    return readTable(window, { ...table, quoting, headerLine, columns, shortRows }, notify)
+    return readTable(window, { ...options, ...table, quoting }, notify)
   }
   await window.fillTo(1)
   const isObject = /^\s*(?:[#/`].*[\r\n]\s*)*\{/.test(window.bytes.toString('latin1', 0, 4096))

@@ -26,6 +26,7 @@ export interface TableOptions {
   readonly keyColumns: readonly string[] | null
   /** Whether cells that are missing at the end of a row count as empty. */
   readonly shortRows?: boolean | undefined
+  /** Gets the row that is taken as the header. */
   readonly onHeader?: ((header: Header) => void) | undefined
 }
 

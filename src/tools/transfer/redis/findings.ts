@@ -6,7 +6,7 @@
 
 import { counted } from '../../command/text.ts'
 import { describeSlots, uncoveredBy } from './cluster.ts'
-import { isSameServer, type ServerState, type Survey } from './survey.ts'
+import type { ServerState, Survey } from './survey.ts'
 
 export interface Finding {
   /** A problem means that keys may be missing or out of date, and makes the import fail. */
@@ -53,7 +53,7 @@ export function* findingsAfter(before: Survey, after: Survey): Generator<Finding
   if (layoutOf(before) !== layoutOf(after))
     yield problem('the slots of the cluster changed during the import, by a resharding or a failover')
   for (const earlier of before.servers) {
-    const later = after.servers.find((server) => isSameServer(server, earlier))
+    const later = after.servers.find(({ name }) => name === earlier.name)
     if (later !== undefined) yield* changesOf(earlier, later)
   }
 }

@@ -29,16 +29,13 @@ export class RedisInput implements Input {
   readonly #skips = new KeysByReason()
   readonly #differences = new KeysByReason()
   readonly #problems: string[] = []
-  readonly #address: RedisAddress
   readonly #survey: Survey
   readonly #options: RedisInputOptions
   readonly #env: Environment
   #server: RedisServer | null = null
   #vanished = 0
 
-  /** `survey` is of the source at `address`. */
-  constructor(address: RedisAddress, survey: Survey, options: RedisInputOptions, env: Environment) {
-    this.#address = address
+  constructor(survey: Survey, options: RedisInputOptions, env: Environment) {
     this.#survey = survey
     this.#options = options
     this.#env = env
@@ -48,7 +45,7 @@ export class RedisInput implements Input {
     this.#report(findingsBefore(this.#survey))
     try {
       for (const { address } of this.#survey.servers) yield* this.#itemsOf(address)
-      if (!this.#options.isDryRun) this.#report(findingsAfter(this.#survey, await surveyOf(this.#address)))
+      if (!this.#options.isDryRun) this.#report(findingsAfter(this.#survey, await surveyOf(this.#survey.address)))
     } catch (error) {
       throw error instanceof SourceError ? new BrokenInput(error.message) : error
     }

@@ -1,20 +1,20 @@
 // Finds the servers that hold the keys of a source, and records the state of each. `findings.ts` judges the result.
 
-import { nameOf, type RedisAddress } from './address.ts'
+import { asResult } from '../../command/exit-status.ts'
+import type { RedisAddress } from './address.ts'
 import { nodesOf, ownersOf, type Primary, primariesWithoutSlots, probeOpenSlots, type SlotRange } from './cluster.ts'
 import { RedisServer, SourceError } from './server.ts'
 
 export interface Survey {
+  /** The address that the user gave. */
+  readonly address: RedisAddress
   readonly isCluster: boolean
   readonly servers: readonly ServerState[]
   /** Why a primary without slots could not be asked, for each such primary. */
   readonly unreachable: readonly string[]
 }
 
-export interface ServerState {
-  readonly address: RedisAddress
-  readonly name: string
-  readonly isReplica: boolean
+export interface ServerState extends Pick<RedisServer, 'address' | 'name' | 'isReplica'> {
   /** The fields of INFO. Empty if the server refuses the command. */
   readonly info: ReadonlyMap<string, string>
   /** How often it has run each command. Null if it does not tell. */
@@ -34,26 +34,19 @@ const DATABASES_MAX = 256
 
 export async function surveyOf(address: RedisAddress): Promise<Survey> {
   using seed = await RedisServer.open(address)
-  if (!seed.isCluster) return { isCluster: false, servers: [await stateOf(seed, [])], unreachable: [] }
+  if (!seed.isCluster) return { address, isCluster: false, servers: [await stateOf(seed, [])], unreachable: [] }
   const owners = await ownersOf(seed)
   const others = primariesWithoutSlots(address, (await nodesOf(seed)) ?? [], owners)
   const servers: ServerState[] = []
   const unreachable: string[] = []
   for (const owner of owners) servers.push(await visit(owner))
   for (const other of others) {
-    try {
-      servers.push(await visit(other))
-    } catch (error) {
-      // A cluster remembers a node that was shut down until it is told to forget it.
-      if (!(error instanceof SourceError)) throw error
-      unreachable.push(error.message)
-    }
+    // A cluster remembers a node that was shut down until it is told to forget it.
+    const state = await visit(other).catch(asResult(SourceError))
+    if (state instanceof SourceError) unreachable.push(state.message)
+    else servers.push(state)
   }
-  return { isCluster: true, servers, unreachable }
-}
-
-export function isSameServer(one: ServerState, other: ServerState): boolean {
-  return nameOf(one.address) === nameOf(other.address)
+  return { address, isCluster: true, servers, unreachable }
 }
 
 async function visit({ address, slots }: Primary): Promise<ServerState> {
@@ -62,26 +55,18 @@ async function visit({ address, slots }: Primary): Promise<ServerState> {
 }
 
 async function stateOf(server: RedisServer, announcedSlots: readonly SlotRange[]): Promise<ServerState> {
+  const { address, name, isReplica } = server
   const askedAtMs = Date.now()
   // DBSIZE fails if the server cannot serve its keys now, which INFO does not.
   const [general, stats] = await server.ask([['INFO'], ['INFO', 'commandstats'], ['DBSIZE']])
   const info = fieldsOf(typeof general === 'string' ? general : '')
   const clockLeadMs = leadOf(Number(info.get('server_time_usec')) / 1000, askedAtMs, Date.now())
   const hasKeyspace = typeof general === 'string' && /^# Keyspace/im.test(general)
-  const databases = hasKeyspace ? databasesIn(info) : await countDatabases(server)
-  databases.delete(server.address.database)
+  const otherDatabases = hasKeyspace ? databasesIn(info) : await countDatabases(server)
+  otherDatabases.delete(address.database)
   const { slots, openSlots } = server.isCluster ? await slotsOf(server, announcedSlots) : { slots: [], openSlots: [] }
-  return {
-    address: server.address,
-    name: server.name,
-    isReplica: server.isReplica,
-    info,
-    calls: typeof stats === 'string' && stats !== '' ? callsIn(stats) : null,
-    clockLeadMs,
-    otherDatabases: databases,
-    slots,
-    openSlots,
-  }
+  const calls = typeof stats === 'string' && stats !== '' ? callsIn(stats) : null
+  return { address, name, isReplica, info, calls, clockLeadMs, otherDatabases, slots, openSlots }
 }
 
 async function slotsOf(

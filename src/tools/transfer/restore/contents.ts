@@ -15,7 +15,7 @@ import { type BucketEntry, isAtomicEntry } from '../buckets.ts'
 import type { Environment } from '../environment.ts'
 import { BrokenInput } from '../input/item.ts'
 import type { KeyFilter } from './key-filter.ts'
-import { type RestoreOptions, withPrefix } from './options.ts'
+import { type Request, type RestoreOptions, withPrefix } from './options.ts'
 
 export interface Contents {
   readonly header: BackupHeader
@@ -34,7 +34,7 @@ export interface Contents {
 const NO_COUNTS = { keys: 0, values: 0, expired: 0 }
 const NO_CAVEATS: Caveats = { salvaged: false, partial: false, lost: 0, leftSnapshot: false, mayLackKeys: false }
 
-export function checkPacking(packing: Packing, file: string, options: RestoreOptions, env: Environment): void {
+export function checkPacking(packing: Packing, { file, options, env }: Request): void {
   if (packing === 'original') return
   const how = packing === 'unpacked' ? 'unpacked' : 'unpacked and packed again, or compressed twice'
   const cause = `${quote(file)} is a backup that was ${how}`
@@ -74,6 +74,13 @@ function flawOf({ packing, caveats, unusable }: Contents): string | null {
 
 export function effectOfRefusal(options: RestoreOptions): string {
   return options.verify === true ? '' : '; nothing was restored'
+}
+
+/** Words a BrokenInput for the user, and returns any other error as it is. */
+export function explainBroken(error: unknown, { file, options }: Request): unknown {
+  if (!(error instanceof BrokenInput)) return error
+  const reason = escapeText(error.message)
+  return new CommandError(`${quote(file)} is not a valid backup: ${reason}${effectOfRefusal(options)}`)
 }
 
 export function warnOfCaveats({ salvaged, partial, lost, leftSnapshot, mayLackKeys }: Caveats, env: Environment): void {
@@ -117,14 +124,9 @@ export function snapshotLines(contents: Contents, buckets: readonly BucketEntry[
   return [`${atomic} from a snapshot taken at ${snapshotAt ?? startedAt}`]
 }
 
-export async function verify(
-  backup: BackupFile,
-  file: string,
-  filter: KeyFilter,
-  options: RestoreOptions,
-  env: Environment,
-): Promise<Contents> {
-  const progress = await env.startProgress()
+export async function verify(backup: BackupFile, filter: KeyFilter, request: Request): Promise<Contents> {
+  const { options, env } = request
+  using progress = await env.startProgress()
   try {
     const packing = await backup.packing()
     const onProgress = (fraction: number): void => progress.update(fraction, 'checking the checksum')
@@ -162,21 +164,11 @@ export async function verify(
     caveats.leftSnapshot ||= hasMark
     return { header, packing, sha256, records, unusable, counts, caveats }
   } catch (error) {
-    if (!(error instanceof BrokenInput)) throw error
-    throw new CommandError(
-      `${quote(file)} is not a valid backup: ${escapeText(error.message)}${effectOfRefusal(options)}`,
-    )
-  } finally {
-    progress.stop()
+    throw explainBroken(error, request)
   }
 }
 
-export async function describe(
-  contents: Contents,
-  file: string,
-  options: RestoreOptions,
-  env: Environment,
-): Promise<void> {
+export async function describe(contents: Contents, { file, options, env }: Request): Promise<void> {
   const { header, sha256, counts, caveats } = contents
   const { startedAt, clusterId } = header
   const buckets = header.buckets.map((bucket) => ({ ...NO_COUNTS, ...bucket, ...counts.get(bucket.name) }))

@@ -15,7 +15,7 @@ export async function load(run: Run, targets: readonly Target[], report: Report,
   const { backup, filter, contents, env } = run
   const { tally, stopwatch } = report
   const bySource = new Map(targets.map((target) => [target.source.name, target]))
-  const progress = await env.startProgress()
+  using progress = await env.startProgress()
   let writer: BucketWriter | null = null
   let done = 0
   let skipped = 0
@@ -52,7 +52,6 @@ export async function load(run: Run, targets: readonly Target[], report: Report,
     await writer?.finish()
   } finally {
     writer?.stop()
-    progress.stop()
   }
 }
 

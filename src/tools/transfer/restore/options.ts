@@ -4,6 +4,7 @@ import { checkPrefix } from '../../../server/service/checks.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
 import type { WriterOptions } from '../bucket-writer.ts'
+import type { Environment } from '../environment.ts'
 
 export interface RestoreOptions extends Pick<WriterOptions, 'concurrency' | 'w'> {
   readonly failuresMax: number
@@ -20,6 +21,13 @@ export interface RestoreOptions extends Pick<WriterOptions, 'concurrency' | 'w'>
   readonly keepSettings?: boolean
   readonly prune?: boolean
   readonly dryRun?: boolean
+}
+
+/** A restore as the user has asked for it. */
+export interface Request {
+  readonly file: string
+  readonly options: RestoreOptions
+  readonly env: Environment
 }
 
 export function checkOptions({ bucket, prefix, into, overwrite, prune, dryRun, verify }: RestoreOptions): void {

@@ -11,10 +11,10 @@
 import type { Failure } from '../../../clients/client/operations.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, quote } from '../../command/text.ts'
-import { fractionAt, headersOf, listPage, PAGE_KEYS_MAX, type ReaderOptions, readResults } from '../bucket-reader.ts'
+import { fractionAt, headersOf, listPages, type ReaderOptions, readResults } from '../bucket-reader.ts'
 import type { Bucket } from '../buckets.ts'
 import type { Progress } from '../environment.ts'
-import { type Deletion, type Found, KeyStore, readInGroups } from '../key-store.ts'
+import { type Deletion, isAbsent, KeyStore, readInGroups } from '../key-store.ts'
 import { wantedValues } from '../write-plan.ts'
 import type { Report } from './report.ts'
 import type { Run } from './run.ts'
@@ -49,15 +49,11 @@ export class Pruner {
   /** Makes the list of keys to delete, and returns its length. It changes nothing in the cluster. */
   async plan(): Promise<number> {
     const { filter, env } = this.#run
-    const progress = await env.startProgress()
-    try {
-      await this.#readBackup(progress)
-      for (const target of this.#targets)
-        for (const prefix of filter.scopeOf(target.source.name).listings)
-          await this.#findSurplus(target, prefix, progress)
-    } finally {
-      progress.stop()
-    }
+    using progress = await env.startProgress()
+    await this.#readBackup(progress)
+    for (const target of this.#targets)
+      for (const prefix of filter.scopeOf(target.source.name).listings)
+        await this.#findSurplus(target, prefix, progress)
     return this.#count
   }
 
@@ -79,11 +75,9 @@ export class Pruner {
     // listed, and the deletes have no condition, because a condition would fail on the replicas that have evicted the
     // key.
     const isCache = settings['eviction'] === true
-    let cursor: string | null = null
     let compared = 0
     let fraction = 0
-    do {
-      const page = await listPage(connection, { bucket, prefix, levels, cursor, salvage: isCache }, PAGE_KEYS_MAX)
+    for await (const page of listPages(connection, { bucket, prefix, levels, salvage: isCache })) {
       if (page.mayLackKeys)
         throw new CommandError(
           `cannot list all keys of ${quote(bucket)}, because replicas are down or resyncing; nothing was restored; run it again when they are back`,
@@ -95,8 +89,7 @@ export class Pruner {
       compared += page.keys.length
       if (page.keys[0] !== undefined) fraction = fractionAt(bucket, page.keys[0])
       progress.update(fraction, `${bucket}: ${counted(compared, 'key')} compared with the backup`)
-      cursor = page.cursor
-    } while (cursor !== null)
+    }
   }
 
   /**
@@ -139,21 +132,17 @@ export class Pruner {
     const { options, env } = this.#run
     await this.listExpired(1)
     const batchKeys = Math.min(options.concurrency, BATCH_KEYS_MAX)
-    const progress = await env.startProgress()
-    try {
-      for (const batch of this.#surplus.batches(batchKeys)) {
-        if (report.tally.failed > 0) return
-        const byBucket = Map.groupBy(batch, ({ bucket }) => bucket)
-        for (const { bucket } of targets) {
-          const deletions = byBucket.get(bucket.name) ?? []
-          if (options.dryRun) for (const { key } of deletions) report.addDeleted(bucket.name, key)
-          else if (deletions.length > 0) await this.#delete(bucket, deletions, report)
-        }
-        if (!options.dryRun)
-          progress.update(report.deleted / this.#count, `${report.deleted} of ${counted(this.#count, 'key')} deleted`)
+    using progress = await env.startProgress()
+    for (const batch of this.#surplus.batches(batchKeys)) {
+      if (report.tally.failed > 0) return
+      const byBucket = Map.groupBy(batch, ({ bucket }) => bucket)
+      for (const { bucket } of targets) {
+        const deletions = byBucket.get(bucket.name) ?? []
+        if (options.dryRun) for (const { key } of deletions) report.addDeleted(bucket.name, key)
+        else if (deletions.length > 0) await this.#delete(bucket, deletions, report)
       }
-    } finally {
-      progress.stop()
+      if (!options.dryRun)
+        progress.update(report.deleted / this.#count, `${report.deleted} of ${counted(this.#count, 'key')} deleted`)
     }
   }
 
@@ -197,9 +186,4 @@ export class Pruner {
 
 function idOf(bucket: string, key: string): string {
   return `${bucket.length}:${bucket}${key}`
-}
-
-/** Whether a read found no value. In a partition with a loss, a node says so with an error instead of "not found". */
-function isAbsent(read: Found | Failure): boolean {
-  return read.ok ? read.values.length === 0 : read.problem?.['absent'] === true
 }

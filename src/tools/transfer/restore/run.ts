@@ -5,19 +5,17 @@ import type { Connection } from '../connection.ts'
 import type { Environment } from '../environment.ts'
 import type { Contents } from './contents.ts'
 import type { KeyFilter } from './key-filter.ts'
-import type { RestoreOptions } from './options.ts'
+import type { Request } from './options.ts'
 
 export interface RestoreEnvironment extends Environment {
   /** Asks the user. It is null if the user has agreed beforehand, or is not there to answer. */
   readonly agrees: ((question: string) => Promise<boolean>) | null
 }
 
-export interface Run {
-  readonly file: string
+export interface Run extends Request {
   readonly backup: BackupFile
   readonly filter: KeyFilter
   readonly contents: Contents
   readonly connection: Connection
-  readonly options: RestoreOptions
   readonly env: RestoreEnvironment
 }

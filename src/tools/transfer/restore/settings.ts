@@ -9,10 +9,10 @@ import { counted, escapeText, quote } from '../../command/text.ts'
 import { holdsKeys } from '../bucket-reader.ts'
 import { type Bucket, type BucketEntry, bucketOf, lookUpBucket, type Settings } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
-import type { Warn } from '../environment.ts'
 import { lookUpTarget, policyFor } from '../new-bucket.ts'
 import { changesBetween, isFixed, type SettingChange, textOf } from '../setting-changes.ts'
 import { sharesTarget, type RestoreOptions } from './options.ts'
+import type { Run } from './run.ts'
 
 /** A bucket that a restore writes to. */
 export interface Target {
@@ -30,12 +30,8 @@ export interface Target {
 }
 
 /** Decides which settings each bucket gets, and changes nothing. Throws if a bucket cannot take the backup's keys. */
-export async function planTargets(
-  connection: Connection,
-  sources: readonly BucketEntry[],
-  options: RestoreOptions,
-  warn: Warn,
-): Promise<Target[]> {
+export async function planTargets(run: Run, sources: readonly BucketEntry[]): Promise<Target[]> {
+  const { connection, options, env } = run
   const listing = await connection.get('/v1/buckets', BODY.buckets)
   const configured = new Set(listing.buckets.map(({ name }) => name))
   const unknownModes = new Set(listing.unknownModes)
@@ -47,10 +43,10 @@ export async function planTargets(
     const current = await (options.keepSettings ? lookUpTarget : lookUpBucket)(connection, name)
     const decision: Decision = unknownModes.has(name)
       ? { type: 'configure', change: source.settings, isNew: true }
-      : await decide(connection, source, current, configured.has(name), options)
+      : await decide(run, source, current, configured.has(name))
     if (decision.type === 'conflict') conflicts.push(decision.message)
     else if (decision.type === 'keep') {
-      if (decision.warning !== undefined) warn(decision.warning)
+      if (decision.warning !== undefined) env.warn(decision.warning)
       targets.push({ source, bucket: current, change: null, isNew: false, changes: [] })
     } else {
       const { change, isNew } = decision
@@ -87,13 +83,9 @@ type Decision =
   | { readonly type: 'configure'; readonly change: Settings; readonly isNew: boolean }
   | { readonly type: 'conflict'; readonly message: string }
 
-async function decide(
-  connection: Connection,
-  { settings, configured: wasConfigured }: BucketEntry,
-  current: Bucket,
-  isConfigured: boolean,
-  options: RestoreOptions,
-): Promise<Decision> {
+async function decide(run: Run, source: BucketEntry, current: Bucket, isConfigured: boolean): Promise<Decision> {
+  const { connection, options } = run
+  const { settings, configured: wasConfigured } = source
   const differing = changesBetween(current.settings, settings)
   const fixed = differing.filter(isFixed)
   const describe = (changes: readonly SettingChange[], state = 'exists with'): string => {
@@ -125,25 +117,21 @@ async function decide(
 }
 
 /** Sends the planned settings, and returns the targets as the cluster then has them. */
-export async function configureTargets(
-  connection: Connection,
-  planned: readonly Target[],
-  warn: Warn,
-): Promise<Target[]> {
+export async function configureTargets({ connection, env }: Run, planned: readonly Target[]): Promise<Target[]> {
   const targets: Target[] = []
   for (const target of planned) {
     const { bucket, change } = target
     // Other nodes may not have heard of a change yet, so the bucket is looked up on the node that made it.
     const node = change === null ? undefined : await configure(connection, bucket.name, change)
     // Warn now, because the restore may end before its summary, and the next run would find no change to report.
-    if (change !== null && !target.isNew) warn(warningOfChanges(target))
+    if (change !== null && !target.isNew) env.warn(warningOfChanges(target))
     targets.push({ ...target, bucket: await lookUpTarget(connection, bucket.name, node), change: null })
   }
   const short = targets.map(({ bucket }) => bucket).filter(({ replicas, settings }) => replicas < Number(settings['n']))
   if (short[0] !== undefined) {
     const names = short.map(({ name, settings }) => `${quote(name)} (n=${Number(settings['n'])})`).join(', ')
     const members = counted(short[0].replicas, 'member')
-    warn(`the cluster has only ${members}, so keys get fewer replicas than n until more nodes join: ${names}`)
+    env.warn(`the cluster has only ${members}, so keys get fewer replicas than n until more nodes join: ${names}`)
   }
   return targets
 }
