@@ -137,10 +137,11 @@ export function optionalNumber(field: Field<number>): Field<number | undefined> 
 }
 
 export function listOf<T>({ shape, parse, pack, isComputed }: Field<T>): Field<readonly T[]> {
+  const unchanged = (list: readonly T[]): unknown => (isComputed ? list : checked(list, parse))
   return {
     shape: { kind: 'list', item: shape },
     parse: (fields, at) => listAt(fields, at, parse),
-    pack: pack ? (list) => list.map(pack) : isComputed ? (list) => list : (list) => checked(list, parse),
+    pack: pack ? (list) => list.map(pack) : unchanged,
   }
 }
 

@@ -59,7 +59,7 @@ export function meantName(name: string, known: readonly string[], synonyms: Syno
   )
 }
 
-/** Of the known names that only add words to `name` or lack some, returns those that share the most. */
+/** Returns the known names that share the most words with `name`, and differ from it only by added or missing words. */
 function withMostWordsOf(name: string, known: readonly string[]): string[] {
   const wordsOf = (text: string): string[] =>
     text.split(/[^A-Za-z0-9]|(?<=[a-z])(?=[A-Z])/).flatMap((word) => plainName(word) || [])

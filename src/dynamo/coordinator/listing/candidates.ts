@@ -10,7 +10,7 @@ import type { Order } from './scan-order.ts'
 export interface Candidate extends ListPosition {
   /** Whether the key has a live value. Null if the replicas disagree. */
   isLive: boolean | null
-  /** Of the versions of the first replica that has listed the key. */
+  /** The digest of the key's versions on the first replica that has listed it. */
   readonly digest: string
   /** Whether some replica holds a live value. */
   isLiveAnywhere: boolean

@@ -25,7 +25,7 @@ import { badField, type Fields, isExactNumber, isFields } from '../requests/body
 /** The defaults for each operation, from the batch's headers and query parameters. */
 export interface Defaults {
   readonly request: Omit<KeyRequest, 'bucket' | 'key'>
-  /** Those of the options that are handed down which `request` has. */
+  /** The options in `request` that the coordinator gets unchanged. */
   readonly handedDown: readonly HandedDownName[]
   readonly expiry: Expiry
   readonly idempotencyKey: string | undefined
@@ -240,7 +240,8 @@ function readOwnExpiry({ ttl, expiresAt }: Fields): Expiry | undefined {
 }
 
 function readExpiresAt(value: unknown): number {
-  const ms = value instanceof Date ? value.getTime() : typeof value === 'string' ? DATE_TIME.parse(value) : value
+  const time = typeof value === 'string' ? DATE_TIME.parse(value) : value
+  const ms = time instanceof Date ? time.getTime() : time
   if (typeof ms === 'number' && Number.isFinite(ms)) return Math.ceil(ms)
   throw badField('expiresAt', `${DATE_TIME.wanted}, or milliseconds since 1970`, value)
 }

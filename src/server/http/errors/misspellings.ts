@@ -169,7 +169,10 @@ export function refusalOfNearMiss(given: readonly string[], known: readonly stri
  */
 export function nearMissOf(name: string, known: readonly string[]): string | undefined {
   const given = letters(name)
-  const editsMax = (ours: string): number => (ours.length < 4 ? 0 : ours.length >= 7 && given[0] === ours[0] ? 2 : 1)
+  const editsMax = (ours: string): number => {
+    if (ours.length < 4) return 0
+    return ours.length >= 7 && given[0] === ours[0] ? 2 : 1
+  }
   // Lengths are cheaper to compare, and rule out most names.
   const isAboutAsLong = (ours: string): boolean => Math.abs(given.length - ours.length) <= editsMax(ours)
   const candidates = known.filter((one) => isAboutAsLong(letters(one)))

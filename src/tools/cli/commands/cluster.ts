@@ -269,7 +269,8 @@ function prospectOf(cluster: ClusterStatus | null, name: string): string {
 }
 
 function linkOf({ linkEncrypted }: MemberStatus): Cell {
-  return linkEncrypted === null ? null : linkEncrypted ? 'encrypted' : 'plain'
+  if (linkEncrypted === null) return null
+  return linkEncrypted ? 'encrypted' : 'plain'
 }
 
 interface Context {
