@@ -35,6 +35,7 @@ export type Fetched = Uint8Array | 'lost' | 'replaced' | 'unknown' | 'expired'
  */
 export type DamagePolicy = 'none' | 'best-effort' | 'exhaustive' | 'conclusive'
 
+/** The results of a fetch that each policy accepts as a lost value. `none` fetches nothing, which counts as `lost`. */
 const RETURNED_AS_LOST: Readonly<Record<DamagePolicy, readonly Fetched[]>> = {
   none: ['lost'],
   'best-effort': ['lost', 'replaced', 'unknown'],
