@@ -10,7 +10,7 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, 
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { filesOf, librariesOf, noticesOf } from './copied-libraries.js'
-import { digestOf, filesAt, ROOT, STAMP } from './inputs.js'
+import { digestOf, filesAt, INPUTS, ROOT, STAMP } from './inputs.js'
 
 const source = join(ROOT, 'src/clients/console')
 const target = join(ROOT, 'dist/pages')
@@ -19,8 +19,7 @@ const SWAGGER = 'node_modules/swagger-ui-dist'
 /** @type {string[]} The files that the pages are made of, if this run has built them. */
 export const copiedFiles = []
 
-const SHARED = ['src/support/shell-word.ts', 'src/core/membership', 'src/core/ring/partition.ts']
-const digest = digestOf(['scripts/build', 'package-lock.json', 'src/clients/console', ...SHARED])
+const digest = digestOf(INPUTS)
 const stamp = join(target, 'sources.sha256')
 if (!existsSync(stamp) || readFileSync(stamp, 'utf8') !== digest) await build()
 

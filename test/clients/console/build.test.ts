@@ -12,14 +12,7 @@ const ROOT = resolve(import.meta.dirname, '../../..')
 test('an edit gives the page a new file, and a build without one writes nothing', { timeout: 120_000 }, async () => {
   const copy = mkdtempSync(join(tmpdir(), 'quorate-pages-'))
   onTestFinished(() => rmSync(copy, { recursive: true, force: true }))
-  for (const part of [
-    'src/clients/console',
-    'src/support/shell-word.ts',
-    'src/core',
-    'scripts/build',
-    'package.json',
-    'tsconfig.json',
-  ])
+  for (const part of ['src', 'scripts/build', 'package.json', 'tsconfig.json'])
     cpSync(join(ROOT, part), join(copy, part), { recursive: true })
   symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'))
   const build = async (): Promise<{ html: string; inode: number }> => {
@@ -30,6 +23,10 @@ test('an edit gives the page a new file, and a build without one writes nothing'
 
   const first = await build()
   expect(await build()).toEqual(first)
-  appendFileSync(join(copy, 'src/clients/console/main.tsx'), "document.title = 'edited'\n")
-  expect((await build()).html).not.toBe(first.html)
+  // The console also bundles files from outside its own folder.
+  for (const file of ['src/clients/console/main.tsx', 'src/support/key-options.ts']) {
+    const before = await build()
+    appendFileSync(join(copy, file), "document.title = 'edited'\n")
+    expect((await build()).html, file).not.toBe(before.html)
+  }
 })
