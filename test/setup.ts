@@ -2,7 +2,7 @@
 // makes warnings part of the output of the test that caused them.
 
 import { relative } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { beforeEach, expect } from 'vitest'
 import { testSeed } from '../scripts/ci/seed.ts'
 import { SeededRandom } from '../src/simulator/machines/seeded-random.ts'

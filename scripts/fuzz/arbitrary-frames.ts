@@ -1,6 +1,6 @@
 // Generators of well-formed frames, for property tests of the codec and for the fuzzer. They follow from the layouts.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Arbitrary } from 'fast-check'
 import { type Lock, LOCK_ID_BYTES } from '../../src/extensions/atomic/model/lock.ts'
 import { WRITE_NUMBER_MAX, type WriteNumber } from '../../src/core/write-number.ts'

@@ -5,7 +5,7 @@
 // repeated and its best result counts, so garbage collection and other load on the machine do not cause failures.
 
 import { getHeapStatistics } from 'node:v8'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { onBug } from '../../src/errors.ts'
 import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 import { type Harness, PropertyViolation } from './harness.ts'
@@ -206,7 +206,7 @@ export async function fuzz(options: EngineOptions): Promise<Tally> {
     const drawn = rng.pick(weights)
     const harness = isBehind ? (first ?? drawn) : drawn
     const pool = pools.get(harness) as MutationPool
-    const drafts = fc.sample(harness.grammar, { numRuns: DRAFTS, seed: rng.uint32() | 0 })
+    const drafts = await fc.sample(harness.grammar, { numRuns: DRAFTS, seed: rng.uint32() | 0 })
     for (const draft of drafts) {
       if (isOver()) break
       const { bytes: honest, fields } = InputBuilder.render(draft, [])

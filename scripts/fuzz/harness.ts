@@ -2,7 +2,7 @@
 // production does with the bytes. Properties are checked afterwards, so they do not count against the time and memory
 // limits.
 
-import fc, { type Arbitrary } from 'fast-check'
+import * as fc from 'fast-check'
 import { MalformedBytes } from '../../src/core/bytes.ts'
 import type { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 import { type Draft, InputBuilder } from './input-builder.ts'
@@ -14,7 +14,7 @@ export interface Harness<T = unknown> {
    * share.
    */
   readonly weight: number
-  readonly grammar: Arbitrary<Draft>
+  readonly grammar: fc.Arbitrary<Draft>
   /** Valid inputs to mutate. */
   readonly samples: () => readonly Buffer[] | Promise<readonly Buffer[]>
   /** Fixes checksums and lengths after a mutation, so that the input reaches the code behind those checks. */
@@ -47,8 +47,9 @@ export function harness<T>(
 }
 
 /** Renders drafts without malformations, for use as valid samples. */
-export function honest(grammar: Arbitrary<Draft>, count = 40): Buffer[] {
-  return fc.sample(grammar, { numRuns: count, seed: 7 }).map((draft) => InputBuilder.render(draft, []).bytes)
+export async function honest(grammar: fc.Arbitrary<Draft>, count = 40): Promise<Buffer[]> {
+  const drafts = await fc.sample(grammar, { numRuns: count, seed: 7 })
+  return drafts.map((draft) => InputBuilder.render(draft, []).bytes)
 }
 
 /** Rounds a count down to a power of two, so that structures of similar size count as one kind of outcome. */

@@ -22,7 +22,7 @@ export function attemptPool(options: PoolOptions): WorkerPool<Attempt, Outcome> 
 export async function runAttempt(attempt: Attempt): Promise<Outcome> {
   if (attempt.property === undefined) return WORKLOADS[attempt.workload](attempt.seed, attempt)
   const property = PROPERTIES.find(({ name }) => name === attempt.property)
-  const schedule = property && scheduleAt(property, 1, String(attempt.seed - 1))
+  const schedule = property && (await scheduleAt(property, 1, String(attempt.seed - 1)))
   if (!schedule) throw new RangeError(`the property ${attempt.property} has no schedule ${attempt.seed}`)
   return simulate(property, schedule)
 }

@@ -318,7 +318,9 @@ class SeedRun {
       return isEnough
     }
     let left = this.#clients.length + 1
-    const done = (): void => void left--
+    const done = (): void => {
+      left--
+    }
     for (const client of this.#clients) void client.run(enough).then(done)
     void this.#faults.run(enough).then(done)
     while (left > 0 && !this.#isStopped) {

@@ -1,6 +1,6 @@
 // A collected byte string does not depend on how it was cut, owns its memory, and holds little more than has arrived.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteCollector } from '../../src/core/byte-collector.ts'
 import { seededBytes } from '../helpers/seeded-bytes.ts'
@@ -11,9 +11,9 @@ const piecesOfAnyKind = fc.array(
   { maxLength: 15 },
 )
 
-test('returns the bytes in order, in memory that no piece and no later result shares', () => {
+test('returns the bytes in order, in memory that no piece and no later result shares', async () => {
   const collector = new ByteCollector()
-  fc.assert(
+  await fc.assert(
     fc.property(piecesOfAnyKind, fc.constantFrom(0, 1 << 24), (plan, spare) => {
       const total = plan.reduce((sum, { length }) => sum + length, 0)
       const pieces = plan.map(({ length, around }) => {

@@ -1,6 +1,6 @@
 // Compares a writer that references a large last field in place (a tail) with plain concatenation.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { ByteReader, ByteWriter, MalformedBytes, Split, TAIL_BYTES_MIN, whole } from '../../src/core/bytes.ts'
 
@@ -18,8 +18,8 @@ function write(writer: ByteWriter, [kind, size]: Item): void {
   else writer[kind](Buffer.alloc(size, size))
 }
 
-it('reads hex of any length as Buffer does', () => {
-  fc.assert(
+it('reads hex of any length as Buffer does', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 17, maxLength: 17 }), fc.nat(16), (bytes, length) => {
       const reader = new ByteReader(bytes)
       reader.u8()
@@ -28,8 +28,8 @@ it('reads hex of any length as Buffer does', () => {
   )
 })
 
-it('prefixed writes what bytes would, also when the buffer grows meanwhile', () => {
-  fc.assert(
+it('prefixed writes what bytes would, also when the buffer grows meanwhile', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(9000), { maxLength: 4 }), fc.nat(200), (sizes, last) => {
       const [direct, plain] = [new ByteWriter(), new ByteWriter()]
       for (const size of [...sizes, last]) {
@@ -42,9 +42,9 @@ it('prefixed writes what bytes would, also when the buffer grows meanwhile', () 
 })
 
 describe('tails', () => {
-  it('do not change the output, and are referenced in place only as the last field', () => {
+  it('do not change the output, and are referenced in place only as the last field', async () => {
     const writer = new ByteWriter()
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(ITEM, { maxLength: 12 }), fc.boolean(), (items, split) => {
         const expected = items.map((item) => {
           const one = new ByteWriter()

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { hexOf } from '../../src/core/hash64.ts'
 import { WordHash } from '../../src/core/word-hash.ts'
@@ -25,14 +25,14 @@ test('the hash covers input that is larger than its buffer', () => {
   expect(seen.size).toBe(801)
 })
 
-test('the hash distinguishes lists of small and large numbers by value, order and length', () => {
+test('the hash distinguishes lists of small and large numbers by value, order and length', async () => {
   const number = fc.oneof(
     fc.nat(3),
     fc.maxSafeNat(),
     fc.constantFrom(2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 32 + 1, 2 ** 53 - 1),
   )
   const pairs = fc.array(fc.tuple(number, number), { maxLength: 4 })
-  fc.assert(
+  await fc.assert(
     fc.property(pairs, pairs, (a, b) => {
       expect(hashOf(a) === hashOf(b)).toBe(JSON.stringify(a) === JSON.stringify(b))
     }),

@@ -1,8 +1,9 @@
 // Checks a property with fast-check in the simulator, and reports a failure as a shrunk schedule with its replay command.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MUTANT_FLAGS } from '../../scripts/mutants/mutant.ts'
 import type { Violation } from '../../src/simulator/reports/violation.ts'
+import { runDetailsOf } from '../run-details.ts'
 import { writesOnBothSides } from './model.ts'
 import type { Property } from './properties.ts'
 import { formatSchedule, type Schedule } from './schedule.ts'
@@ -31,7 +32,7 @@ export async function checkProperty(property: Property, { seed, runs, onShrinkin
   const { schedules, expectsCounterexample = false } = property
   const counts = { played: 0, onBothSides: 0, judged: 0 }
   let first: Violation | undefined
-  const holds = fc.asyncProperty(schedules, async (schedule) => {
+  const holds = fc.property(schedules, async (schedule) => {
     const { violations, judged } = await simulate(property, schedule)
     // Shrinking must not trade the failure for another one.
     if (first) return !violations.some(({ guarantee }) => guarantee === first?.guarantee)
@@ -43,7 +44,7 @@ export async function checkProperty(property: Property, { seed, runs, onShrinkin
     return first === undefined
   })
   const numRuns = expectsCounterexample ? Math.max(runs, SEARCH_RUNS_MIN) : runs
-  const { counterexample, counterexamplePath } = await fc.check(holds, { seed, numRuns })
+  const { counterexample, counterexamplePath } = await runDetailsOf(holds, { seed, numRuns })
   if (counterexample === null) {
     const report = expectsCounterexample
       ? `FAILED; none of ${numRuns} schedules is an example`
@@ -75,9 +76,10 @@ export async function replay(
 }
 
 /** A path is the index of a schedule, followed by the choices that shrank it. */
-export function scheduleAt({ schedules }: Property, seed: number, path: string): Schedule | undefined {
+export async function scheduleAt({ schedules }: Property, seed: number, path: string): Promise<Schedule | undefined> {
   try {
-    return fc.sample(schedules, { seed, path, numRuns: 1 })[0]
+    const [schedule] = await fc.sample(schedules, { seed, path, numRuns: 1 })
+    return schedule
   } catch {
     // fast-check throws if the path ends before its last step.
     return undefined

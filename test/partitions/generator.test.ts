@@ -1,6 +1,6 @@
 // A property is only as good as its schedules, so these tests assert what the generator produces.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Model, writesOnBothSides } from './model.ts'
 import { PROPERTIES } from './properties.ts'
@@ -26,8 +26,8 @@ function firstIdleStep({ nodes, steps }: Pick<Schedule, 'nodes' | 'steps'>): Ste
   return undefined
 }
 
-test.for(PROPERTIES)('most schedules of $name write on both sides, and every step applies', ({ schedules }) => {
-  const sample = fc.sample(schedules, 100)
+test.for(PROPERTIES)('most schedules of $name write on both sides, and every step applies', async ({ schedules }) => {
+  const sample = await fc.sample(schedules, { numRuns: 100 })
   expect(sample.filter(writesOnBothSides).length).toBeGreaterThan(60)
   const shrunk = [...schedules.shrink(sample[0]!, undefined)].map(({ value }) => value)
   expect([...sample, ...shrunk].flatMap((schedule) => firstIdleStep(schedule) ?? [])).toEqual([])
@@ -35,17 +35,16 @@ test.for(PROPERTIES)('most schedules of $name write on both sides, and every ste
 
 test.for(PROPERTIES)(
   'some schedules of $name split three nodes two against one, and some split more',
-  ({ schedules }) => {
-    const sizes = fc
-      .sample(schedules, 200)
-      .filter(writesOnBothSides)
-      .map(({ nodes }) => nodes)
+  async ({ schedules }) => {
+    const sample = await fc.sample(schedules, { numRuns: 200 })
+    const sizes = sample.filter(writesOnBothSides).map(({ nodes }) => nodes)
     expect(sizes).toEqual(expect.arrayContaining([3, 4]))
   },
 )
 
-test('the schedules have every kind of step, and every node coordinates', () => {
-  const steps = PROPERTIES.flatMap(({ schedules }) => fc.sample(schedules, 100)).flatMap((schedule) => schedule.steps)
+test('the schedules have every kind of step, and every node coordinates', async () => {
+  const samples = await Array.fromAsync(PROPERTIES, ({ schedules }) => fc.sample(schedules, { numRuns: 100 }))
+  const steps = samples.flat().flatMap((schedule) => schedule.steps)
   expect([...new Set(steps.map((step) => step.do))].sort().join(' ')).toBe(
     'burst cut delete get heal increment isolate kill power-cut put race restart retry split wait',
   )

@@ -2,7 +2,7 @@
 // would do nothing, such as the restart of a running node. So each step is drawn against a model of the cluster, and a
 // split is followed by a write on each side. Shrinking may remove any step, and drops those that then no longer apply.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 import { Model } from './model.ts'
 import { CLIENTS, namesOf, REPAIRS, type Request, type Schedule, type Settings, type Step } from './schedule.ts'
@@ -72,8 +72,8 @@ export class Schedules extends fc.Arbitrary<Schedule> {
   }
 
   /** The context is the number of steps that were last removed together. Larger removals are not tried again. */
-  override shrink(schedule: Schedule, context: unknown): fc.Stream<fc.Value<Schedule>> {
-    return fc.stream(this.#simpler(schedule, typeof context === 'number' ? context : Infinity))
+  override shrink(schedule: Schedule, context: unknown): IteratorObject<fc.Value<Schedule>> {
+    return this.#simpler(schedule, typeof context === 'number' ? context : Infinity)
   }
 
   *#simpler(schedule: Schedule, removedMax: number): Generator<fc.Value<Schedule>> {

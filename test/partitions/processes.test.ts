@@ -1,6 +1,6 @@
 // Plays one schedule of each property against five real processes, and judges it with the same check as in the simulator.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, expect, test } from 'vitest'
 import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { writesOnBothSides } from './model.ts'
@@ -15,7 +15,7 @@ afterAll(() => processes?.stop())
 
 /** The first of the property's schedules that real processes can play, and that gives its check several cases. */
 async function scheduleFor(property: Property, cluster: TestCluster): Promise<Schedule> {
-  for (const schedule of fc.sample(property.schedules, 500)) {
+  for (const schedule of await fc.sample(property.schedules, { numRuns: 500 })) {
     if (!RealCluster.canPlay(schedule, cluster) || !writesOnBothSides(schedule)) continue
     if ((await simulate(property, schedule)).judged >= 4) return schedule
   }

@@ -61,9 +61,10 @@ for (const property of properties) {
 }
 if (!process.exitCode) print(`seed ${seed}: passed`)
 
-function verdictOn(property: Property): ReturnType<typeof replay> {
+async function verdictOn(property: Property): ReturnType<typeof replay> {
   if (path !== undefined) {
-    const schedule = scheduleAt(property, seed, path) ?? refuse(`seed ${seed} has no schedule at --path ${path}`, USAGE)
+    const schedule =
+      (await scheduleAt(property, seed, path)) ?? refuse(`seed ${seed} has no schedule at --path ${path}`, USAGE)
     return replay(property, schedule, seed, path)
   }
   return checkProperty(property, {

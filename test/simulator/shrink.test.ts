@@ -1,6 +1,6 @@
 // Tests that a shrunk scenario still fails and is minimal, and that omitting one action does not change the random
 // draws of the others.
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runSeed } from '../../src/simulator/run.ts'
 import { planOf } from '../../src/simulator/plans/full-plan.ts'
@@ -38,7 +38,7 @@ describe('shrinking', () => {
       nodes: fc.integer({ min: 3, max: 5 }),
     })
     await fc.assert(
-      fc.asyncProperty(needed, async ({ faults, operations, nodes }) => {
+      fc.property(needed, async ({ faults, operations, nodes }) => {
         const names = operations.map((number) => `c${number % 4}:${Math.floor(number / 4)}`)
         const play = failsWith(faults, names, nodes)
         const shrinker = new Shrinker(WHOLE, play(WHOLE), {

@@ -1,7 +1,7 @@
 // Without its native addon, msgpackr decodes strings in JavaScript. Every decoder must still return them unchanged.
 
 import { isDeepStrictEqual } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { isNativeAccelerationEnabled, Packr } from 'msgpackr'
 import { expect, test, vi } from 'vitest'
 import { codecOf } from '../../src/clients/client/values/codecs.ts'
@@ -15,7 +15,7 @@ vi.hoisted(() => vi.stubEnv('MSGPACKR_NATIVE_ACCELERATION_DISABLED', 'true'))
 const packr = new Packr({ useRecords: false, mapsAsObjects: true })
 const marked = `\ufeff${'a'.repeat(100)}`
 
-test('a string of any length keeps its byte order marks, and the values around it are unchanged', () => {
+test('a string of any length keeps its byte order marks, and the values around it are unchanged', async () => {
   expect(isNativeAccelerationEnabled).toBe(false)
   const length = fc.oneof(fc.nat(80), fc.integer({ min: 245, max: 260 }), fc.integer({ min: 65_525, max: 65_540 }))
   const text = fc.tuple(fc.nat(2), length).map(([marks, rest]) => '\ufeff'.repeat(marks) + 'a'.repeat(rest))
@@ -31,7 +31,7 @@ test('a string of any length keeps its byte order marks, and the values around i
   const value = fc.array(
     fc.oneof(leaf, fc.array(leaf, { size: 'medium' }), fc.dictionary(text, leaf, { noNullPrototype: true })),
   )
-  fc.assert(fc.property(value, (one) => isDeepStrictEqual(unpack(packr, packr.pack(one)), one)))
+  await fc.assert(fc.property(value, (one) => isDeepStrictEqual(unpack(packr, packr.pack(one)), one)))
 })
 
 test('a truncated string is still an error', () => {

@@ -52,7 +52,9 @@ export async function loadedStore(
 async function load(name: string, callers: readonly Caller[], keys: number): Promise<void> {
   const again: Task[] = []
   const { failed, firstFailure } = await drive(callers, loading(0, keys, null), {
-    onJudged: (task, failure) => void (failure !== null && again.push({ ...task, creates: false })),
+    onJudged: (task, failure) => {
+      if (failure !== null) again.push({ ...task, creates: false })
+    },
   })
   if (failed === 0) return
   printStatus(`Repeating ${failed} writes that failed on ${name}, first ${firstFailure}`)

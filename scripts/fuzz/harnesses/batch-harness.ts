@@ -1,7 +1,7 @@
 // Harness for the body of a batch, from its bytes to the requests of its operations. The first byte of the input selects
 // JSON or MessagePack.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { type Defaults, FIELD_NAMES } from '../../../src/server/http/batch/fields.ts'
 import { requestFormat } from '../../../src/server/http/batch/formats.ts'

@@ -1,6 +1,6 @@
 // Harnesses for the contexts, cursors and entity tags that clients send in headers and query strings.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ByteReader, MalformedBytes } from '../../../src/core/bytes.ts'
 import {
   type CausalContext,

@@ -2,7 +2,7 @@
 // malformed. Without malformations they produce the same bytes as the production encoders, which
 // `test/system/fuzz/engine.test.ts` checks.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { codeOfContentType } from '../../../src/core/causality/version-encoding.ts'
 import type { Version } from '../../../src/core/causality/version.ts'

@@ -1,7 +1,7 @@
 // Runs recovery on a mutated data directory. An input is a sequence of files, each as name length (u8), name, content
 // length (u32) and content. This harness is slow, so it gets only a few per cent of the executions.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { crc32 } from 'node:zlib'
 import { QuorateError } from '../../../src/errors.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'

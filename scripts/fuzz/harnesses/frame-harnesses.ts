@@ -1,7 +1,7 @@
 // Harnesses for the peer protocol: byte streams, frames, and the payloads that higher modules decode from frames.
 
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { unpack } from 'msgpackr'
 import { decodeGossip, NEWS_BYTES_MAX } from '../../../src/dynamo/cluster/gossip/gossip-bytes.ts'
 import { decodeTable, encodeTable } from '../../../src/dynamo/cluster/members/table-encoding.ts'
@@ -115,7 +115,7 @@ const bodyHarness: Harness = harness<ReadFrame>({
   name: 'body',
   weight: 6,
   grammar: bodyGrammar,
-  samples: () => fc.sample(frames, { numRuns: 120, seed: 7 }).map((frame) => encodeFrame(frame)),
+  samples: async () => (await fc.sample(frames, { numRuns: 120, seed: 7 })).map((frame) => encodeFrame(frame)),
   isDeclared: isProtocol,
   read: (bytes) => readFrame(bytes),
   check: ({ frame }) => checkFrame(frame),

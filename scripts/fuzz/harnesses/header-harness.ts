@@ -2,7 +2,7 @@
 
 import { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   areNames,
   isKeyTarget,

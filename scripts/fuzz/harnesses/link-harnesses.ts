@@ -121,7 +121,7 @@ function linkHarness(name: string, greets: boolean): Harness {
   return harness<Met>({
     name,
     grammar: streamGrammar,
-    samples: () => [...honest(streamGrammar, 30), greeting],
+    samples: async () => [...(await honest(streamGrammar, 30)), greeting],
     reseal: resealedStream,
     reservedBytes: DEFAULT_LINK_SETTINGS[greets ? 'frameBytesMax' : 'greetingBytesMax'],
     // Nothing may throw: bad input at most closes the link.

@@ -1,7 +1,7 @@
 // Harnesses for data that is read back from disk: single records and the entries of a WAL batch. They start behind the
 // checksums, so the decoders see arbitrary bytes.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MalformedBytes, whole } from '../../../src/core/bytes.ts'
 import type { Dot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'

@@ -1,6 +1,6 @@
 // Harness for the Redis port's parser. The first byte of the input gives the size of the chunks in which the rest arrives.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Parser, ProtocolError } from '../../../src/server/resp/parser.ts'
 import { about, assertProperty, type Harness, harness } from '../harness.ts'
 import type { Draft } from '../input-builder.ts'

@@ -1,6 +1,6 @@
 // Field-by-field grammars for member tables, formation views, gossip, bucket settings and anti-entropy digest entries.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeTable } from '../../../src/dynamo/cluster/members/table-encoding.ts'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
 import { MemberTable } from '../../../src/core/membership/member-table.ts'

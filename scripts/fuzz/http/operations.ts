@@ -2,7 +2,7 @@
 // The method and route always belong to a documented operation. Only the JSON Schema features that the routes use are
 // supported.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { withoutReferences } from '../../harness/openapi.ts'
 import { fieldText } from '../harnesses/context-harnesses.ts'
 import { type Asked, oddText } from './requests.ts'
@@ -83,7 +83,7 @@ export function askedOf({ method, path, parameters = [], requestBody }: Operatio
       const type = body === undefined ? [] : [['Content-Type', 'application/json'] as const]
       return {
         method,
-        target: query.length === 0 ? where : `${where}?${new URLSearchParams(query)}`,
+        target: query.length === 0 ? where : `${where}?${new URLSearchParams([...query])}`,
         headers: [...headers.map(([name, text]) => [name, fieldText(Buffer.from(text)).trim()] as const), ...type],
         content: body === undefined ? null : Buffer.from(JSON.stringify(body)),
       }

@@ -1,7 +1,7 @@
 // Generates unusual requests for the routes of the client port, serializes requests, and pipelines them into
 // conversations.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { HEADER_NAMES } from '../../../src/server/http/options.ts'
 import { fieldText, headText } from '../harnesses/context-harnesses.ts'
 

@@ -3,7 +3,7 @@
 
 import { relative } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { inParallel } from '../../support/worker-pool.ts'
 import { corpusOf, keep } from '../corpus.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
@@ -108,7 +108,7 @@ class HttpFuzz {
   async #batch(conversations: fc.Arbitrary<Conversation>): Promise<void> {
     const seed = this.#rng.fork(`batch ${this.#conversations}`).uint32() | 0
     const waiting: Conversation[] = []
-    for (const honest of fc.sample(conversations, { numRuns: CONVERSATIONS, seed })) {
+    for (const honest of await fc.sample(conversations, { numRuns: CONVERSATIONS, seed })) {
       waiting.push(honest)
       for (let left = MUTATIONS_PER_CONVERSATION; left > 0; left--)
         waiting.push({ bytes: this.#pool.mutate(honest.bytes), methods: null })

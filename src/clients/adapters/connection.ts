@@ -140,7 +140,9 @@ export class Connection<T> {
     for (let attempt = 1; ; attempt++) {
       const target = this.#prepared()
       const { handle, watch } = await this.#inTurn(target)
-      const drop = (): void => void (this.#target === target && (this.#target = null))
+      const drop = (): void => {
+        if (this.#target === target) this.#target = null
+      }
       if (watch === 'before-each-write') drop()
       try {
         const result = await run(handle)

@@ -14,7 +14,9 @@ export const TICK_MS = 1000
 class Calls {
   running = 0
   ageMs = 0
-  readonly end = (): void => void this.running--
+  readonly end = (): void => {
+    this.running--
+  }
   readonly fail = (error: unknown): void => {
     nameError(error)
     this.end()

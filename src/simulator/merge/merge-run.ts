@@ -76,7 +76,9 @@ class MergeRun {
     const isFull = (): boolean => ledger.edits.length >= EDITS_MIN && faults.count >= world.plan.faultsMin
     const enough = (): boolean => this.failure !== null || cluster.time.now >= limit || isFull()
     let left = this.#clients.length + 1
-    const done = (): void => void left--
+    const done = (): void => {
+      left--
+    }
     for (const client of this.#clients) void this.#orFailure(client.run(enough)).then(done)
     void faults.run(enough).then(done)
     await cluster.time.runUntilCondition(() => left === 0)

@@ -95,7 +95,9 @@ export function createMetrics(
       routes.push(latency)
       return latency
     },
-    countOverloaded: () => void overloaded++,
+    countOverloaded: () => {
+      overloaded++
+    },
     batchOperations: (operations) => {
       for (const operation of operations) batched.set(operation, [])
       return (operation, status) => {

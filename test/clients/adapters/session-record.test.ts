@@ -1,6 +1,6 @@
 // Concurrent saves of a session merge field by field, in any order.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import {
   EMPTY_RECORD,
@@ -46,12 +46,12 @@ it('remembers a bounded number of removed fields', () => {
   expect(record.changedAt).toHaveProperty(`nonce${3 * REMOVALS_MAX - 2}`)
 })
 
-it('merges commutatively, associatively and idempotently', () => {
+it('merges commutatively, associatively and idempotently', async () => {
   const fields = fc.dictionary(fc.constantFrom('a', 'b', 'constructor', '__proto__'), fc.nat(2))
   const record = fc
     .array(fc.tuple(fields, fc.nat(3)), { maxLength: 3 })
     .map((saves) => saves.reduce((base, [session, nowMs]) => revise(base, session, nowMs), EMPTY_RECORD))
-  fc.assert(
+  await fc.assert(
     fc.property(record, record, record, (a, b, c) => {
       const all = mergeRecords([a, b, c])
       expect(mergeRecords([c, mergeRecords([b, a])])).toEqual(all)

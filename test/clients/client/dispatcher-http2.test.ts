@@ -15,7 +15,7 @@ const LARGE = new Uint8Array(1 << 20)
 async function stalledBalancer() {
   const stalled: ServerHttp2Stream[] = []
   const server = createServer({ maxSessionMemory: 1000 })
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     stream.on('error', () => {})
     if (headers[':method'] !== 'GET') return void stalled.push(stream)
     stream.respond({ ':status': 200, 'content-type': 'application/json' })

@@ -1,6 +1,6 @@
 // The client's pure parts: the ring, the context memory and the estimate of a node's clock.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import { ContextMemory } from '../../../src/clients/client/session/context-memory.ts'
 import { keyId } from '../../../src/clients/client/operations.ts'
@@ -14,7 +14,7 @@ test.each([1, 2, 1024, 65_536])('with %i partitions the client places a key wher
   const members = Array.from({ length: count }, (_, index) => ({ name: String(index) }))
   const ring = await ringOf({ members, preferenceLists: members.map((_, index) => [index]) })
   const name = fc.string({ unit: fc.constantFrom('a', 'Z', '/', '\0', 'é', '語', '😀'), minLength: 1, size: 'medium' })
-  fc.assert(
+  await fc.assert(
     fc.property(name, name, (bucket, key) => {
       expect(ring?.primariesOf(bucket, key)).toEqual([String(partitionOfHash(keyHash(bucket, key), count))])
     }),

@@ -5,7 +5,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { inspect } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import * as combining from '../../../src/clients/client/keys/combined-writes.ts'
 import {
@@ -85,7 +85,7 @@ async function compare(caller: fc.Arbitrary<Caller>): Promise<number> {
     thenMs: fc.constantFrom(0, HOUR_MS),
   })
   let cases = 0
-  const property = fc.asyncProperty(fc.array(wave, { minLength: 1, maxLength: 3 }), async (waves) => {
+  const property = fc.property(fc.array(wave, { minLength: 1, maxLength: 3 }), async (waves) => {
     cases++
     for (const { callers, deliveries, thenMs } of waves) {
       const together = { db: proxied, prefix: `together-${cases}/`, nowMs: clock.nowMs }
@@ -357,7 +357,7 @@ describe('calls on a busy key', () => {
     const deliveries = fc.array(fc.oneof(fc.constant('once'), nameIn(DELIVERIES)), { maxLength: 5 })
     let cases = 0
     const all = fc.array(series, { minLength: 1, maxLength: 3 })
-    const property = fc.asyncProperty(
+    const property = fc.property(
       all,
       deliveries,
       fc.constantFrom(false, false, true),

@@ -226,7 +226,9 @@ test('every adapter takes the function', async () => {
   const keyv = new KeyvQuorate({ url, token })
   const driver = quorateDriver({ url, token })
   const store = new QuorateStore({ url, token })
-  onTestFinished(async () => void (await Promise.all([keyv.disconnect(), driver.dispose(), store.close()])))
+  onTestFinished(async () => {
+    await Promise.all([keyv.disconnect(), driver.dispose(), store.close()])
+  })
   await Promise.all([
     keyv.set('k', 'v'),
     driver.setItem('k', 'v'),

@@ -1,6 +1,6 @@
 // The console's decisions that need no browser: the health verdict, events, rates, value formats and scopes.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { mayRead, mayWrite } from '../../../src/clients/console/api/scopes.ts'
 import type { Member, Vitals } from '../../../src/clients/console/api/types.ts'
@@ -204,8 +204,8 @@ test('a chart speaks only of the time that the tab has watched', () => {
   expect(noneSeen('errors', withoutC)).toMatch(/1 s .* on the members that reported$/)
 })
 
-test('indenting JSON changes nothing but the space between its tokens', () => {
-  fc.assert(
+test('indenting JSON changes nothing but the space between its tokens', async () => {
+  await fc.assert(
     fc.property(fc.json(), (json) => {
       expect(JSON.parse(indented(json))).toEqual(JSON.parse(json))
     }),
@@ -215,9 +215,9 @@ test('indenting JSON changes nothing but the space between its tokens', () => {
   )
 })
 
-test('a value survives the editor, or the editor refuses it', () => {
+test('a value survives the editor, or the editor refuses it', async () => {
   const utf8 = (text: string) => new TextEncoder().encode(text)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array(), (bytes) => {
       expect(fromEditable(toEditable(bytes, 'Hex'), 'Hex', bytes)).toEqual(bytes)
     }),
@@ -239,10 +239,10 @@ test.for(['{"id":12345678901234567890,"s":"a, {b}"}', '{"line":1}\n', '{"line":1
   },
 )
 
-test('the console reads scopes as the node does', () => {
+test('the console reads scopes as the node does', async () => {
   const text = (characters: string) =>
     fc.string({ unit: fc.constantFrom(...characters.split('')), minLength: 1, maxLength: 5 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom('read:', 'write:'), text('ab*'), text('ab'), (kind, glob, bucket) => {
       const identity = { name: '', scopes: [kind + glob], authentication: true }
       const node = new Scopes(identity.scopes)
@@ -254,32 +254,35 @@ test('the console reads scopes as the node does', () => {
   )
 })
 
-test.for(COLLECTION_TYPES)('the editor takes the same values for a Redis $name as a node does', ({ contentType }) => {
-  const item = fc.constantFrom<unknown>(
-    'a',
-    'é',
-    '\ud800',
-    1,
-    'inf',
-    null,
-    { base64: 'YQ==' },
-    { base64: 'w6k=' },
-    { base64: 'YQ' },
-    { base64: '!' },
-  )
-  const pair = fc.oneof({ weight: 5, arbitrary: fc.tuple(item, item) }, fc.array(item), item)
-  const text = fc.oneof(
-    fc.array(pair, { maxLength: 2 }).map((pairs) => JSON.stringify(pairs)),
-    fc.json(),
-    fc.string(),
-  )
-  const agree = (bytes: Buffer): boolean =>
-    (brokenRedisRule(contentType, bytes) === null) === (collectionTypeOf({ contentType, meta: [], bytes }) !== null)
-  fc.assert(
-    fc.property(
-      text.map((one) => Buffer.from(one)),
-      agree,
-    ),
-    { numRuns: 3000 },
-  )
-})
+test.for(COLLECTION_TYPES)(
+  'the editor takes the same values for a Redis $name as a node does',
+  async ({ contentType }) => {
+    const item = fc.constantFrom<unknown>(
+      'a',
+      'é',
+      '\ud800',
+      1,
+      'inf',
+      null,
+      { base64: 'YQ==' },
+      { base64: 'w6k=' },
+      { base64: 'YQ' },
+      { base64: '!' },
+    )
+    const pair = fc.oneof({ weight: 5, arbitrary: fc.tuple(item, item) }, fc.array(item), item)
+    const text = fc.oneof(
+      fc.array(pair, { maxLength: 2 }).map((pairs) => JSON.stringify(pairs)),
+      fc.json(),
+      fc.string(),
+    )
+    const agree = (bytes: Buffer): boolean =>
+      (brokenRedisRule(contentType, bytes) === null) === (collectionTypeOf({ contentType, meta: [], bytes }) !== null)
+    await fc.assert(
+      fc.property(
+        text.map((one) => Buffer.from(one)),
+        agree,
+      ),
+      { numRuns: 3000 },
+    )
+  },
+)

@@ -1,6 +1,6 @@
 // fast-check generators for dots, dot sets, versions, and key states that a real history could produce.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type TokenTombstone,
   tokenTombstonesOf,

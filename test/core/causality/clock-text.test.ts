@@ -1,6 +1,6 @@
 // A clock in words is its context, decoded.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { lastActorOf } from '../../../src/core/causality/actor.ts'
 import { ClockText } from '../../../src/core/causality/clock-text.ts'
@@ -37,7 +37,7 @@ function parse(clock: string, actorByLabel: ReadonlyMap<string, string>): DotSet
   return seen
 }
 
-test('the words name exactly the dots of the context, sorted, whatever the names are', () => {
+test('the words name exactly the dots of the context, sorted, whatever the names are', async () => {
   const property = fc.property(texts, contexts, (text, seen) => {
     const actorByLabel = new Map(ACTORS.map((actor) => [text.dot({ actor, counter: 1 }).slice(0, -2), actor]))
     expect(actorByLabel.size).toBe(ACTORS.length)
@@ -46,10 +46,10 @@ test('the words name exactly the dots of the context, sorted, whatever the names
     const labels = clock.match(/\S+(?=:\d)/g) ?? []
     expect(labels).toEqual(labels.toSorted())
   })
-  fc.assert(property, { numRuns: 500 })
+  await fc.assert(property, { numRuns: 500 })
 })
 
-test('a clock beyond the limit keeps whole entries, and counts the others', () => {
+test('a clock beyond the limit keeps whole entries, and counts the others', async () => {
   const property = fc.property(texts, contexts, fc.integer({ min: 20, max: 120 }), (text, seen, charsMax) => {
     const whole = text.clock(seen, Infinity)
     const clock = text.clock(seen, charsMax)
@@ -59,5 +59,5 @@ test('a clock beyond the limit keeps whole entries, and counts the others', () =
     expect(clock.length).toBeLessThanOrEqual(charsMax)
     expect(clock).toBe(whole.length <= charsMax ? whole : cut)
   })
-  fc.assert(property)
+  await fc.assert(property)
 })

@@ -1,7 +1,7 @@
 // The encodings of versions, records and key states: they round-trip, and corrupt or hostile input can cause nothing
 // worse than `MalformedBytes`.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../src/core/bytes.ts'
 import { EMPTY_RECORD, type KeyRecord } from '../../../src/core/causality/record.ts'
@@ -47,8 +47,8 @@ function expectHarmless<T>(bytes: Buffer, decode: (bytes: Buffer) => T, encode: 
 }
 
 describe('the encoding of records and key states', () => {
-  test('a record round-trips', () => {
-    fc.assert(
+  test('a record round-trips', async () => {
+    await fc.assert(
       fc.property(anyRecord, (record) => {
         const back = decodeRecord(encodeRecord(record))
         expect(back.versions).toEqual(record.versions)
@@ -60,11 +60,11 @@ describe('the encoding of records and key states', () => {
     )
   })
 
-  test('the dot and expiry read from raw bytes match the decoded record', () => {
+  test('the dot and expiry read from raw bytes match the decoded record', async () => {
     // Few arbitrary records have the steady form, which is the only one that these functions read.
     const plainRecord = anyVersions.map((versions) => ({ ...EMPTY_RECORD, versions: versions.slice(0, 1) }))
     let steady = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(anyRecord, plainRecord), fc.nat(9), (record, offset) => {
         const bytes = encodeRecord(record)
         const [only] = record.versions
@@ -85,8 +85,8 @@ describe('the encoding of records and key states', () => {
     expect(steady).toBeGreaterThan(0)
   })
 
-  test('a key state round-trips, and equal key states have equal bytes and digests', () => {
-    fc.assert(
+  test('a key state round-trips, and equal key states have equal bytes and digests', async () => {
+    await fc.assert(
       fc.property(anyKeyState, (keyState) => {
         const bytes = encodeKeyState(keyState)
         const back = decodeKeyState(bytes)
@@ -101,14 +101,14 @@ describe('the encoding of records and key states', () => {
     )
   })
 
-  test('digests distinguish key states by versions, token tombstones and seen dots', () => {
-    fc.assert(
+  test('digests distinguish key states by versions, token tombstones and seen dots', async () => {
+    await fc.assert(
       fc.property(anyKeyState, anyKeyState, (a, b) => {
         const isSame = sameVersions(a, b) && a.seen.equals(b.seen)
         expect(keyStateDigest(a) === keyStateDigest(b)).toBe(isSame)
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(anyKeyState, (keyState) => {
         fc.pre(keyState.tokenTombstones.length > 0)
         const tokenTombstones = keyState.tokenTombstones.map((token, i) =>
@@ -120,8 +120,8 @@ describe('the encoding of records and key states', () => {
     expect(keyStateDigest(null)).toBe(NOTHING_DIGEST)
   })
 
-  test('truncated or altered bytes throw MalformedBytes or decode to a well-formed value', () => {
-    fc.assert(
+  test('truncated or altered bytes throw MalformedBytes or decode to a well-formed value', async () => {
+    await fc.assert(
       fc.property(anyRecord, anyKeyState, (record, keyState) => {
         for (const bytes of corruptions(encodeRecord(record))) expectHarmless(bytes, decodeRecord, encodeRecord)
         for (const bytes of corruptions(encodeKeyState(keyState))) expectHarmless(bytes, decodeKeyState, encodeKeyState)
@@ -137,8 +137,8 @@ describe('the encoding of records and key states', () => {
     expect(() => decodeRecord(table(ACTORS[0], ACTORS[0]))).toThrow(MalformedBytes)
   })
 
-  test('random bytes throw MalformedBytes or decode to a well-formed value', () => {
-    fc.assert(
+  test('random bytes throw MalformedBytes or decode to a well-formed value', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
         expectHarmless(Buffer.from(noise), decodeRecord, encodeRecord)
         expectHarmless(Buffer.from(noise), decodeKeyState, encodeKeyState)
@@ -147,8 +147,8 @@ describe('the encoding of records and key states', () => {
     )
   })
 
-  test('a key state with a version outside its seen dots is rejected', () => {
-    fc.assert(
+  test('a key state with a version outside its seen dots is rejected', async () => {
+    await fc.assert(
       fc.property(anyKeyState, (keyState) => {
         const last = keyState.versions.at(-1)
         if (!last) return
@@ -162,8 +162,8 @@ describe('the encoding of records and key states', () => {
 })
 
 describe('ByteWriter and ByteReader', () => {
-  test('reusing a writer does not change earlier results', () => {
-    fc.assert(
+  test('reusing a writer does not change earlier results', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(20_000), fc.boolean()), { maxLength: 30 }), (pieces) => {
         const writer = new ByteWriter(1)
         const taken: [Buffer, Buffer][] = []
@@ -210,8 +210,8 @@ describe('ByteWriter and ByteReader', () => {
       expect(() => new ByteReader(Buffer.from(hex, 'hex')).varint()).toThrow(MalformedBytes)
   })
 
-  test('an actor is written as the bytes of its hex digits', () => {
-    fc.assert(
+  test('an actor is written as the bytes of its hex digits', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 8, maxLength: 8 }), (bytes) => {
         expect(write((writer) => writer.actor(Buffer.from(bytes).toString('hex')))).toEqual(Buffer.from(bytes))
       }),
@@ -226,10 +226,10 @@ describe('ByteWriter and ByteReader', () => {
     return writer.finish()
   }
 
-  test('numbers, text, hex and byte strings round-trip in order', () => {
+  test('numbers, text, hex and byte strings round-trip in order', async () => {
     const texts = fc.string({ unit: 'grapheme' }).filter((text) => text.isWellFormed())
     const hexes = fc.uint8Array({ minLength: 8, maxLength: 8 }).map((bytes) => Buffer.from(bytes).toString('hex'))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.maxSafeNat(), texts, hexes, fc.uint8Array(), (number, text, hex, bytes) => {
         const written = write((writer) => {
           writer.varint(number)

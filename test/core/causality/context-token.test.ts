@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteWriter } from '../../../src/core/bytes.ts'
 import {
@@ -39,8 +39,8 @@ const anyContext: fc.Arbitrary<CausalContext> = fc.record({
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 
 describe('a context token', () => {
-  test('opens to the sealed context and has the predicted length', () => {
-    fc.assert(
+  test('opens to the sealed context and has the predicted length', async () => {
+    await fc.assert(
       fc.property(anyContext, fc.string(), fc.string(), (context, bucket, key) => {
         const token = sealContext(context, bucket, key, sealer)!
         expect(token.length).toBe(contextTokenLength(context))
@@ -54,8 +54,8 @@ describe('a context token', () => {
     )
   })
 
-  test('is rejected if altered, truncated or not canonical', () => {
-    fc.assert(
+  test('is rejected if altered, truncated or not canonical', async () => {
+    await fc.assert(
       fc.property(anyContext, fc.nat(62), (context, shift) => {
         const token = sealContext(context, 'b', 'k', sealer)!
         for (let at = 0; at < token.length; at++) {
@@ -109,8 +109,8 @@ describe('a context token', () => {
     expect(sealContext(context, 'b', 'k', sealer)).not.toBeNull()
   })
 
-  test('is rejected if it is random text', () => {
-    fc.assert(
+  test('is rejected if it is random text', async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.string(), fc.base64String()), (noise) => {
         expect(openContext(noise, 'b', 'k', sealer)).toBeNull()
       }),
@@ -161,8 +161,8 @@ describe('a context token', () => {
     expect(contextTokenLength({ ...EMPTY_CONTEXT, seen })).toBeGreaterThan(CONTEXT_TOKEN_MAX)
   })
 
-  test('a session is the union of its contexts', () => {
-    fc.assert(
+  test('a session is the union of its contexts', async () => {
+    await fc.assert(
       fc.property(anyContext, anyContext, (a, b) => {
         const both = uniteContexts(a, b)
         expect(both.seen.equals(a.seen.union(b.seen))).toBe(true)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../src/core/bytes.ts'
 import { type Dot, formatDot, parseDot } from '../../../src/core/causality/dot.ts'
@@ -43,8 +43,8 @@ function expectNormal(set: DotSet): void {
 }
 
 describe('a dot set', () => {
-  test('matches a plain Set in union, difference, intersection, subset and equality', () => {
-    fc.assert(
+  test('matches a plain Set in union, difference, intersection, subset and equality', async () => {
+    await fc.assert(
       fc.property(anyDots, anyDots, (a, b) => {
         const [x, y] = [DotSet.of(...a), DotSet.of(...b)]
         const [m, n] = [naive(a), naive(b)]
@@ -69,8 +69,8 @@ describe('a dot set', () => {
     )
   })
 
-  test('matches a plain Set in add, remove and has', () => {
-    fc.assert(
+  test('matches a plain Set in add, remove and has', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), anyDot), { maxLength: 60 }), (moves) => {
         const set = DotSet.empty()
         const expected = new Set<string>()
@@ -87,9 +87,9 @@ describe('a dot set', () => {
     )
   })
 
-  test('clipping keeps what a span covers; tops are the highest counters', () => {
+  test('clipping keeps what a span covers; tops are the highest counters', async () => {
     const spans = fc.dictionary(fc.constantFrom(...ACTORS), fc.nat(26))
-    fc.assert(
+    await fc.assert(
       fc.property(anyDots, spans, (dots, limits) => {
         const span = spanFrom(limits)
         const expected = dots.filter(({ actor, counter }) => counter <= (limits[actor] ?? 0))
@@ -109,8 +109,8 @@ describe('a dot set', () => {
     )
   })
 
-  test('isSubsetWith equals isSubsetOf the union with the dot', () => {
-    fc.assert(
+  test('isSubsetWith equals isSubsetOf the union with the dot', async () => {
+    await fc.assert(
       fc.property(anyDots, anyDots, anyDot, (a, b, dot) => {
         const [x, y] = [DotSet.of(...a), DotSet.of(...b)]
         expect(x.isSubsetWith(y, dot)).toBe(x.isSubsetOf(y.union(DotSet.of(dot))))
@@ -121,9 +121,9 @@ describe('a dot set', () => {
     )
   })
 
-  test('is not affected by changes to its copies', () => {
+  test('is not affected by changes to its copies', async () => {
     const move = fc.tuple(fc.nat(2), fc.constantFrom('add', 'remove', 'clone', 'join', 'union'), anyDot, fc.nat(2))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(move, { maxLength: 40 }), (moves) => {
         const sets = [DotSet.empty(), DotSet.empty(), DotSet.empty()]
         const models = [new Set<string>(), new Set<string>(), new Set<string>()]
@@ -148,12 +148,12 @@ describe('a dot set', () => {
     )
   })
 
-  test('behaves the same with many actors as with few', () => {
+  test('behaves the same with many actors as with few', async () => {
     const many = fc.record({
       actor: fc.integer({ min: 1, max: 40 }).map((n) => n.toString(16).padStart(16, '0')),
       counter: fc.integer({ min: 1, max: 6 }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(many, { maxLength: 120 }), fc.array(many, { maxLength: 120 }), (a, b) => {
         const [x, y] = [DotSet.of(...a), DotSet.of(...b)]
         const [m, n] = [naive(a), naive(b)]
@@ -172,8 +172,8 @@ describe('a dot set', () => {
     )
   })
 
-  test('needs one interval per actor if it has no gaps, in whatever order the dots arrived', () => {
-    fc.assert(
+  test('needs one interval per actor if it has no gaps, in whatever order the dots arrived', async () => {
+    await fc.assert(
       fc.property(fc.shuffledSubarray([1, 2, 3, 4, 5, 6, 7, 8, 9], { minLength: 9 }), (order) => {
         const set = DotSet.of(...order.map((counter) => ({ actor: ACTORS[0], counter })))
         expect([set.intervalCount, set.actorCount]).toEqual([1, 1])
@@ -196,8 +196,8 @@ describe('retired actors', () => {
   const universe = ACTORS.flatMap((actor) => Array.from({ length: 25 }, (_, i) => ({ actor, counter: i + 1 })))
   const all = (holds: (dot: (typeof universe)[number]) => boolean): boolean => universe.every(holds)
 
-  test('keep all their dots through every set operation', () => {
-    fc.assert(
+  test('keep all their dots through every set operation', async () => {
+    await fc.assert(
       fc.property(anySet, anySet, anyDot, (a, b, dot) => {
         expect(all((d) => a.union(b).has(d) === (a.has(d) || b.has(d)))).toBe(true)
         expect(all((d) => a.intersect(b).has(d) === (a.has(d) && b.has(d)))).toBe(true)
@@ -230,8 +230,8 @@ describe('retired actors', () => {
 })
 
 describe('the encoding of a dot set', () => {
-  test('round-trips, and equal sets have equal bytes', () => {
-    fc.assert(
+  test('round-trips, and equal sets have equal bytes', async () => {
+    await fc.assert(
       fc.property(anyDots, (dots) => {
         const set = DotSet.of(...dots)
         const bytes = encoded(set)
@@ -241,8 +241,8 @@ describe('the encoding of a dot set', () => {
     )
   })
 
-  test('is canonical: input either re-encodes identically or throws MalformedBytes', () => {
-    fc.assert(
+  test('is canonical: input either re-encodes identically or throws MalformedBytes', async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 40 }), corrupted()), (bytes) => {
         let set: DotSet
         try {
@@ -284,8 +284,8 @@ function corrupted(): fc.Arbitrary<Uint8Array> {
   })
 }
 
-test('the public form of a dot round-trips, and no other spelling parses', () => {
-  fc.assert(
+test('the public form of a dot round-trips, and no other spelling parses', async () => {
+  await fc.assert(
     fc.property(anyDot, (dot) => {
       expect(parseDot(formatDot(dot))).toEqual(dot)
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { HybridClock, hybridFromMs, msFromHybrid, timestampAfter } from '../../../src/core/causality/hybrid-clock.ts'
 
@@ -11,8 +11,8 @@ const event = fc.oneof(
 )
 
 describe('hybrid time', () => {
-  test('never goes back, never trails the wall clock, and leads the greatest wall time by at most the bound', () => {
-    fc.assert(
+  test('never goes back, never trails the wall clock, and leads the greatest wall time by at most the bound', async () => {
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 60 }), (events) => {
         const clock = new HybridClock()
         let last = 0

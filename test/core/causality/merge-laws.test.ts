@@ -1,6 +1,6 @@
 // Merging key states is a union of causally closed sets, so order and repetition do not matter in either conflict mode.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   areDuplicateAttempts,
@@ -35,6 +35,7 @@ import {
 } from '../../../src/core/causality/key-state.ts'
 import { compareByTimestamp, originOf } from '../../../src/core/causality/version.ts'
 import { anyDots, histories, ACTORS, keyStatesOfHistory, type Written } from './arbitraries.ts'
+import { runDetailsOf } from '../../run-details.ts'
 
 const reported = (keyState: KeyState): unknown => ({
   versions: keyState.versions.map((v) => `${formatDot(v.dot)}@${v.timestamp}`),
@@ -61,15 +62,15 @@ function expectLaws([a, b, c]: readonly [KeyState, KeyState, KeyState], conflict
 }
 
 describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
-  test('is commutative, associative and idempotent', () => {
-    fc.assert(
+  test('is commutative, associative and idempotent', async () => {
+    await fc.assert(
       fc.property(keyStatesOfHistory(conflict), (keyStates) => expectLaws(keyStates, conflict)),
       { numRuns: 3000 },
     )
   })
 
-  test('into a record equals merging key states, and preserves the record invariants', () => {
-    fc.assert(
+  test('into a record equals merging key states, and preserves the record invariants', async () => {
+    await fc.assert(
       fc.property(keyStatesOfHistory(conflict), fc.array(fc.nat(2), { maxLength: 6 }), (keyStates, order) => {
         let record: KeyRecord | undefined
         const clock = DotSet.empty()
@@ -99,9 +100,9 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
     )
   })
 
-  test('gives the same result on the overwrite fast path as on the general path', () => {
+  test('gives the same result on the overwrite fast path as on the general path', async () => {
     let taken = 0
-    fc.assert(
+    await fc.assert(
       fc.property(
         keyStatesOfHistory(conflict),
         fc.array(fc.tuple(fc.nat(2), fc.nat(3), fc.boolean(), fc.nat(2)), { maxLength: 8 }),
@@ -140,8 +141,8 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
     expect(taken).toBeGreaterThan(500)
   })
 
-  test('unstrip preserves the context without a clock, and strip preserves the versions', () => {
-    fc.assert(
+  test('unstrip preserves the context without a clock, and strip preserves the versions', async () => {
+    await fc.assert(
       fc.property(keyStatesOfHistory(conflict), ([keyState]) => {
         const clock = DotSet.empty()
         const { record, received } = mergeIntoRecord(undefined, clock, keyState, conflict)
@@ -160,8 +161,8 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
   })
 })
 
-test('siblings: duplicate attempts appear as one version with the earliest expiry, and none is obsolete', () => {
-  fc.assert(
+test('siblings: duplicate attempts appear as one version with the earliest expiry, and none is obsolete', async () => {
+  await fc.assert(
     fc.property(keyStatesOfHistory('siblings'), (keyStates) => {
       for (const keyState of keyStates) {
         const shown = withoutDuplicateAttempts(keyState.versions)
@@ -183,8 +184,8 @@ test('siblings: duplicate attempts appear as one version with the earliest expir
   )
 })
 
-test('siblings: every removed version leads to a survivor, through writes that saw it or replaced a duplicate of it', () => {
-  fc.assert(
+test('siblings: every removed version leads to a survivor, through writes that saw it or replaced a duplicate of it', async () => {
+  await fc.assert(
     fc.property(histories('siblings'), ({ keyStates, writes }) => {
       const all = keyStates.reduce((union, keyState) => mergeKeyStates(union, keyState, 'siblings'))
       const heard = writes.filter(({ version }) => all.seen.has(version.dot))
@@ -230,9 +231,9 @@ test('siblings: if two retried writes each replace the first attempt of the othe
   expect(mergeKeyStates(oneSide, otherSide, 'siblings').versions).toEqual([secondX])
 })
 
-test('lww: touches never change which write wins, and survive encoding', () => {
+test('lww: touches never change which write wins, and survive encoding', async () => {
   let touches = 0
-  fc.assert(
+  await fc.assert(
     fc.property(histories('lww'), ({ keyStates, writes }) => {
       const all = keyStates.reduce((union, keyState) => mergeKeyStates(union, keyState, 'lww'))
       const latest = writes
@@ -250,9 +251,9 @@ test('lww: touches never change which write wins, and survive encoding', () => {
   expect(touches).toBeGreaterThan(20)
 })
 
-test('lww: if timestamps do not exceed their context, a version can beat its own successor (T15)', () => {
-  const supersedes = (later: number): boolean => {
-    const result = fc.check(
+test('lww: if timestamps do not exceed their context, a version can beat its own successor (T15)', async () => {
+  const supersedes = async (later: number): Promise<boolean> => {
+    const result = await runDetailsOf(
       fc.property(keyStatesOfHistory('lww', later), ([a, b]) => {
         // No survivor may be a version that one side had seen and dropped.
         const both = mergeKeyStates(a, b, 'lww')
@@ -265,6 +266,6 @@ test('lww: if timestamps do not exceed their context, a version can beat its own
     )
     return !result.failed
   }
-  expect(supersedes(1)).toBe(true)
-  expect(supersedes(-2048)).toBe(false)
+  expect(await supersedes(1)).toBe(true)
+  expect(await supersedes(-2048)).toBe(false)
 })

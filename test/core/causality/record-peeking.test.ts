@@ -1,6 +1,6 @@
 // What a scan reads from a record's bytes agrees with the record.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { EMPTY_RECORD } from '../../../src/core/causality/record.ts'
@@ -29,8 +29,8 @@ function peek(parts: Partial<typeof EMPTY_RECORD>): unknown[] {
   return [peekDot(bytes, 3), peekExpiry(bytes, 3)]
 }
 
-test('a record shows its dot and expiry exactly if it is nothing but one version', () => {
-  fc.assert(
+test('a record shows its dot and expiry exactly if it is nothing but one version', async () => {
+  await fc.assert(
     fc.property(anyVersion, (only) => {
       const versions = [only]
       expect(peek({ versions })).toEqual([only.dot, only.content ? (only.expiresAtMs ?? Infinity) : -1])
@@ -45,8 +45,8 @@ test('a record shows its dot and expiry exactly if it is nothing but one version
   )
 })
 
-test('a record is listed alike whether it is decoded or not', () => {
-  fc.assert(
+test('a record is listed alike whether it is decoded or not', async () => {
+  await fc.assert(
     fc.property(anyVersion, fc.constantFrom(-1, 0, 1), (only, afterExpiryMs) => {
       const record = { ...EMPTY_RECORD, versions: [only] }
       const entry = { bucket: 'b', key: 'k', hash: { hi: 1, lo: 2 }, lsn: 0, bytes: encodeRecord(record) }

@@ -1,7 +1,7 @@
 // Random schedules for the naive model: the events of three replicas, their clients and their messages, in any order. A
 // step that does not apply when its turn comes is a no-op, so schedules can shrink freely.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 export type Step =
   | {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { sameDot } from '../../../src/core/causality/dot.ts'
 import { EMPTY_RECORD } from '../../../src/core/causality/record.ts'
@@ -6,12 +6,12 @@ import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { expiryOf, startsWithDot, steadyDotAt } from '../../../src/core/causality/steady-record.ts'
 import { version } from '../../dynamo/replica/memory-primary.ts'
 
-it('startsWithDot and steadyDotAt agree with the encoded dot', () => {
+it('startsWithDot and steadyDotAt agree with the encoded dot', async () => {
   const dot = fc.record({
     actor: fc.constantFrom('0000100000000001', 'f000100000000001', '00001000f0000001'),
     counter: fc.constantFrom(1, 127, 129, 2 ** 32 + 1),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(dot, dot, (held, asked) => {
       const bytes = encodeRecord({ ...EMPTY_RECORD, versions: [version(held, null)] })
       expect(startsWithDot(bytes, asked)).toBe(sameDot(held, asked))

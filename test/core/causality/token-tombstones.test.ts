@@ -1,6 +1,6 @@
 // Compares the shortcuts for long lists of token tombstones with sorting them and encoding each entry.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
 import {
@@ -38,13 +38,13 @@ function encode(tokens: readonly TokenTombstone[], actors: string[]): Buffer {
   return writer.finish()
 }
 
-test('a list that is merged, cut and stored repeatedly equals the plain result', () => {
+test('a list that is merged, cut and stored repeatedly equals the plain result', async () => {
   const step = fc.record({
     added: fc.oneof(lists(0), lists(60)),
     max: fc.oneof(fc.nat(127), fc.constant(127)),
     actors: fc.constantFrom(ACTORS.slice(1), ACTORS.slice(0, 2)),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(lists(70), fc.array(step), (first, steps) => {
       let held: readonly TokenTombstone[] = first
       for (const { added, max, actors } of steps) {
@@ -65,10 +65,10 @@ test('the same bytes name other actors under another table', () => {
   expect(new Set(decoded.map(({ dot }) => dot.actor))).toEqual(new Set([ACTORS[1]]))
 })
 
-test('a list with one entry too many loses the one that sorting would drop', () => {
+test('a list with one entry too many loses the one that sorting would drop', async () => {
   const property = fc.property(lists(2), (tokens) => {
     const max = tokens.length - 1
     expect(latestTombstones(tokens, max)).toEqual(plainUnion(tokens, max))
   })
-  fc.assert(property)
+  await fc.assert(property)
 })

@@ -1,6 +1,6 @@
 // An epoch ends when all members have acknowledged it for the same membership, and the result spreads by merging.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { MemberTable } from '../../../src/core/membership/member-table.ts'
 
@@ -60,9 +60,9 @@ test("no epoch ends during a membership change, or without the new member's ackn
   expect([without, without.endEpoch('d')].map(epochOf)).toEqual([1, 2])
 })
 
-test('tables converge in any gossip order, and members stay within one epoch of each other', () => {
+test('tables converge in any gossip order, and members stay within one epoch of each other', async () => {
   const talk = fc.tuple(fc.nat(2), fc.nat(2), fc.boolean())
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(talk, { maxLength: 60 }), (talks) => {
       const tables = NAMES.map(() => formed)
       for (const [at, from, speaks] of talks) {

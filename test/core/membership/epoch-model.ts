@@ -247,7 +247,10 @@ export class EpochModel {
     const { intent, to, write, hintFor, onTaken, storages } = message
     // A read from before a disk replacement may still send its repair afterwards.
     if (storages !== this.#storages && intent !== 'repair') return
-    if (this.#isTooLate(message)) return void this.done.late++
+    if (this.#isTooLate(message)) {
+      this.done.late++
+      return
+    }
     if (hintFor) to.hints.push({ target: hintFor, write })
     else if (!this.#knows(to, write)) this.#take(to, write)
     onTaken()

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import {
@@ -65,8 +65,8 @@ function meet(all: readonly Candidate[], meetings: readonly (readonly [number, n
 }
 
 describe('initial members', () => {
-  test('all form the same table, in whatever order they meet', () => {
-    fc.assert(
+  test('all form the same table, in whatever order they meet', async () => {
+    await fc.assert(
       fc.property(someMeetings, (meetings) => {
         const all = candidates(5)
         meet(all, meetings)
@@ -79,9 +79,9 @@ describe('initial members', () => {
     )
   })
 
-  test.each([6, 7])('never form different clusters from %i candidates for five places', (count) => {
+  test.each([6, 7])('never form different clusters from %i candidates for five places', async (count) => {
     let committedRuns = 0
-    fc.assert(
+    await fc.assert(
       fc.property(someMeetings, (meetings) => {
         const all = candidates(count)
         meet(all, meetings)
@@ -95,7 +95,7 @@ describe('initial members', () => {
     expect(committedRuns).toBeGreaterThan(0)
   })
 
-  test('never form different clusters that share a storage identity, even if candidates lose their storage', () => {
+  test('never form different clusters that share a storage identity, even if candidates lose their storage', async () => {
     const places = [0, 1, 2, 3, 4, 5, 6]
     // Random pairs alone almost never complete a formation, so five candidates also meet for some rounds.
     const step = fc.record({
@@ -105,7 +105,7 @@ describe('initial members', () => {
       rounds: fc.nat(3),
     })
     let runsWithSeveral = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step), (steps) => {
         const all = candidates(7)
         const committed = new Map<string, string[]>()
@@ -229,9 +229,9 @@ describe('the cluster’s id', () => {
   })
 })
 
-test('a malformed formation view is rejected', () => {
+test('a malformed formation view is rejected', async () => {
   const bytes = encodeFormationView({ ...PARAMS, candidates: [0, 1, 2].map((i) => identity(i)) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 0, max: 255 }), (at, byte) => {
       expect(() => decodeFormationView(bytes.subarray(0, at % bytes.length))).toThrow(MalformedBytes)
       const altered = Buffer.from(bytes)

@@ -1,7 +1,7 @@
 // Gossips member tables with delays, duplicates and reordering, and compares them with a model that tracks the latest
 // announcement that each node has received for each name. A table must show exactly that announcement.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Identity } from '../../../src/core/membership/identity.ts'
 import { MemberTable } from '../../../src/core/membership/member-table.ts'
@@ -34,9 +34,9 @@ interface Known {
   readonly heard: number[]
 }
 
-test('a table shows the latest announcement received for each name, despite late, duplicate and lost messages', () => {
+test('a table shows the latest announcement received for each name, despite late, duplicate and lost messages', async () => {
   let renewed = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
       const announced = NAMES.map((name, i) => [identity(name, 100 + i, 0)])
       const formed = MemberTable.formed(CLUSTER, PARAMS, announced.flat())

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import type { Change } from '../../../src/core/membership/changes.ts'
@@ -78,8 +78,8 @@ function merged(a: MemberTable, b: MemberTable): MemberTable {
 }
 
 describe('merging tables', () => {
-  test('is commutative, associative and idempotent', () => {
-    fc.assert(
+  test('is commutative, associative and idempotent', async () => {
+    await fc.assert(
       fc.property(someTable, someTable, someTable, (a, b, c) => {
         expect(merged(a, b).encode()).toEqual(merged(b, a).encode())
         expect(merged(merged(a, b), c).encode()).toEqual(merged(a, merged(b, c)).encode())
@@ -154,8 +154,8 @@ describe('merging tables', () => {
   })
 })
 
-test('a delta brings an older table up to the newer one', () => {
-  fc.assert(
+test('a delta brings an older table up to the newer one', async () => {
+  await fc.assert(
     fc.property(changingTables, fc.nat(), (states, at) => {
       const [older, newer] = [states[at % states.length]!, states.at(-1)!]
       const news = MemberTable.decode(newer.since(older).encode())
@@ -183,8 +183,8 @@ describe('announcing', () => {
 })
 
 describe('the digest', () => {
-  test('is equal iff every member has the same storage identity', () => {
-    fc.assert(
+  test('is equal iff every member has the same storage identity', async () => {
+    await fc.assert(
       fc.property(someTable, someTable, (a, b) => {
         expect(a.digest).toMatch(/^[0-9a-f]{16}$/)
         expect(a.digest === b.digest).toBe(NAMES.every((name) => a.storageOf(name) === b.storageOf(name)))
@@ -198,16 +198,16 @@ function withoutEpochs({ clusterId, params, members, transitions }: MemberTable)
 }
 
 describe('encoded tables', () => {
-  test('round-trip', () => {
-    fc.assert(
+  test('round-trip', async () => {
+    await fc.assert(
       fc.property(changingTable, (table) => {
         expect(MemberTable.decode(table.encode())).toEqual(table)
       }),
     )
   })
 
-  test('are rejected if truncated, extended or malformed, and never crash the decoder', () => {
-    fc.assert(
+  test('are rejected if truncated, extended or malformed, and never crash the decoder', async () => {
+    await fc.assert(
       fc.property(changingTable, fc.nat(), fc.integer({ min: 0, max: 255 }), (table, at, byte) => {
         const bytes = table.encode()
         const cut = bytes.subarray(0, at % bytes.length)
@@ -223,7 +223,7 @@ describe('encoded tables', () => {
         }
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         expect(() => MemberTable.decode(bytes)).toThrow(MalformedBytes)
       }),

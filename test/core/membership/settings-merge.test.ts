@@ -1,6 +1,6 @@
 // Members change a bucket's settings and exchange their tables in any order, some of them without the times of the edits.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   type BucketEntry,
@@ -22,9 +22,9 @@ function change(entry: BucketEntry, changes: object, nowMs: number): BucketEntry
   return { ...entry, settings, revision: entry.revision + 1, edits: editsAfter(entry, changes, nowMs) }
 }
 
-test('the tables converge, and if no member drops the edits every setting has its latest value', () => {
+test('the tables converge, and if no member drops the edits every setting has its latest value', async () => {
   const step = fc.tuple(fc.nat(2), fc.oneof(fc.nat(2), fc.constantFrom('ttlSeconds', 'localCacheMs', 'changesSeconds')))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30, size: 'max' }), fc.boolean(), (steps, hasOlder) => {
       const entries = MEMBERS.map(() => FIRST)
       const heldBy = (member: number, { edits, ...entry }: BucketEntry) =>

@@ -1,6 +1,6 @@
 // Tests individual transition steps. `transitions.model.test.ts` checks that no data is lost.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
 import type { Change } from '../../../src/core/membership/changes.ts'
@@ -189,11 +189,11 @@ test('a cancellation voids one request, survives encoding, and leaves the next r
   expect(committed(decoded.propose('a', join)).names).toEqual(new Set(['a', 'b', 'd']))
 })
 
-test('however a cancellation races the join of the replacement, all members agree, and an accepted one holds', () => {
+test('however a cancellation races the join of the replacement, all members agree, and an accepted one holds', async () => {
   const names = ['a', 'b', 'c', 'd']
   const name = fc.constantFrom(...names)
   const step = fc.tuple(fc.constantFrom('join', 'cancel', 'acknowledge', 'acknowledge', 'gossip', 'gossip'), name, name)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 20, maxLength: 60 }), (steps) => {
       const requested = formed('a', 'b', 'c').propose('a', replaceC)
       const views = new Map(names.map((member) => [member, requested]))

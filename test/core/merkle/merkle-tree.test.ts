@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import { beginDiff, childDigests, continueDiff } from '../../../src/core/merkle/diff.ts'
@@ -46,9 +46,9 @@ const someDots = fc.constantFrom('a1', 'a2', 'a1,b1', 'c9')
 const someData = fc.array(fc.tuple(someKey, someDots), { maxLength: 60 }).map((pairs) => new Map(pairs))
 
 describe('a tree', () => {
-  test('that is updated incrementally equals one built from the final data', () => {
+  test('that is updated incrementally equals one built from the final data', async () => {
     const change = fc.tuple(someKey, fc.option(someDots))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 80 }), (changes) => {
         const tree = new MerkleTree()
         const data = new Map<string, string>()
@@ -68,16 +68,16 @@ describe('a tree', () => {
     )
   })
 
-  test('does not depend on the order of keys', () => {
-    fc.assert(
+  test('does not depend on the order of keys', async () => {
+    await fc.assert(
       fc.property(someData, (data) => {
         expect(allDigests(treeOf(new Map([...data].reverse())))).toEqual(allDigests(treeOf(data)))
       }),
     )
   })
 
-  test('has the same root if and only if the data are the same', () => {
-    fc.assert(
+  test('has the same root if and only if the data are the same', async () => {
+    await fc.assert(
       fc.property(someData, someData, (a, b) => {
         const equal = a.size === b.size && [...a].every(([key, dots]) => b.get(key) === dots)
         expect(treeOf(a).rootHex === treeOf(b).rootHex).toBe(equal)
@@ -157,8 +157,8 @@ test('digests of neighbouring names and counters spread over both halves', () =>
 })
 
 describe('the tree diff', () => {
-  test('finds exactly the leaves that differ', () => {
-    fc.assert(
+  test('finds exactly the leaves that differ', async () => {
+    await fc.assert(
       fc.property(someData, someData, (a, b) => {
         const [mine, theirs] = [treeOf(a), treeOf(b)]
         const differing = new Set<number>()

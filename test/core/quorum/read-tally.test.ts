@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { beginRead, readCounts, readVerdict, tallyRead } from '../../../src/core/quorum/read-tally.ts'
 import type { ReadEvent, ReadTally, ReadParams } from '../../../src/core/quorum/read-tally.ts'
@@ -96,8 +96,8 @@ const anyParams = fc.record({
 })
 
 describe('for any sequence of events', () => {
-  test('only distinct replicas that answered and are not bootstrapping count, and at most N', () => {
-    fc.assert(
+  test('only distinct replicas that answered and are not bootstrapping count, and at most N', async () => {
+    await fc.assert(
       fc.property(anyAnswers, anyParams, fc.boolean(), (answers, params, live) => {
         const { counted } = readCounts(played(answers.join(' '), params), live)
         expect(new Set(counted).size).toBe(counted.length)
@@ -110,8 +110,8 @@ describe('for any sequence of events', () => {
     )
   })
 
-  test('met is final, and failed means that no outstanding reply could help', () => {
-    fc.assert(
+  test('met is final, and failed means that no outstanding reply could help', async () => {
+    await fc.assert(
       fc.property(anyAnswers, anyParams, (answers, params) => {
         let [tally, met] = [beginRead(params), false]
         for (const behaviour of answers) {

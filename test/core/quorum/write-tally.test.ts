@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   beginWrite,
@@ -142,8 +142,8 @@ const anyParams = fc.record({
 })
 
 describe('for any sequence of events', () => {
-  test('repeating events changes nothing', () => {
-    fc.assert(
+  test('repeating events changes nothing', async () => {
+    await fc.assert(
       fc.property(anyAnswers, anyParams, (script, params) => {
         const answers = script.filter((behaviour) => !behaviour.endsWith('.'))
         const once = writeVerdict(played(answers.join(' '), params))
@@ -152,8 +152,8 @@ describe('for any sequence of events', () => {
     )
   })
 
-  test('the order of acknowledgements and failures does not matter', () => {
-    fc.assert(
+  test('the order of acknowledgements and failures does not matter', async () => {
+    await fc.assert(
       fc.property(anyAnswers, anyParams, fc.func(fc.integer()), (script, params, weigh) => {
         // Only a fallback's first hint counts, so give each fallback a single primary replica.
         const answers = script.filter((w) => !w.endsWith('.') && (w[1] !== '>' || w[2] === (w[0] === 'd' ? 'a' : 'b')))
@@ -163,8 +163,8 @@ describe('for any sequence of events', () => {
     )
   })
 
-  test('met is final and needs W distinct nodes, which must be primary replicas unless sloppy', () => {
-    fc.assert(
+  test('met is final and needs W distinct nodes, which must be primary replicas unless sloppy', async () => {
+    await fc.assert(
       fc.property(anyAnswers, anyParams, (script, params) => {
         let [tally, met] = [beginWrite(params), false]
         const holders = new Set<string>()
@@ -183,8 +183,8 @@ describe('for any sequence of events', () => {
     )
   })
 
-  test('not-applied is never claimed where a replica may hold the write', () => {
-    fc.assert(
+  test('not-applied is never claimed where a replica may hold the write', async () => {
+    await fc.assert(
       fc.property(anyAnswers, anyParams, (script, params) => {
         const result = writeVerdict(played([...script, '|'].join(' '), params))
         // Whether any replica accepted the write, failed, or still has a request in flight.
@@ -198,8 +198,8 @@ describe('for any sequence of events', () => {
     )
   })
 
-  test('a write is pending only while W can still be met', () => {
-    fc.assert(
+  test('a write is pending only while W can still be met', async () => {
+    await fc.assert(
       fc.property(anyAnswers, anyParams, (script, params) => {
         const tally = played(script.join(' '), params)
         if (writeVerdict(tally).state !== 'pending') return

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { compareHash64, hash64, hash64FromHex, hexOf } from '../../../src/core/hash64.ts'
 import { isPartitionCount, keyHash, leafOfHash, partitionOfHash, rangeOfLeaf } from '../../../src/core/ring/key-hash.ts'
@@ -23,8 +23,8 @@ describe('the hash of a key', () => {
     expect(keyHash('first', 'k')).toEqual(before)
   })
 
-  test('has a hex form that sorts as the number does', () => {
-    fc.assert(
+  test('has a hex form that sorts as the number does', async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.string(), (a, b) => {
         const [x, y] = [keyHash('b', a), keyHash('b', b)]
         expect(hexOf(x)).toMatch(/^[0-9a-f]{16}$/)
@@ -37,10 +37,10 @@ describe('the hash of a key', () => {
     }
   })
 
-  test('names the partition by its top bits and the leaf by the next', () => {
+  test('names the partition by its top bits and the leaf by the next', async () => {
     const power = fc.integer({ min: 0, max: 16 })
     const word = fc.integer({ min: 0, max: 0xffffffff })
-    fc.assert(
+    await fc.assert(
       fc.property(word, word, power, power, (hi, lo, q, l) => {
         const number = numberOf({ hi, lo })
         expect(partitionOfHash({ hi, lo }, 2 ** q)).toBe(Number(number >> BigInt(64 - q)))

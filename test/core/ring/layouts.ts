@@ -1,6 +1,6 @@
 // Random histories of ring layouts, and helpers that inspect a placement.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { RingLayout } from '../../../src/core/ring/placement.ts'
 import type { Primaries } from '../../../src/core/ring/rebalance.ts'
 import type { RingMember } from '../../../src/core/ring/shares.ts'

@@ -1,7 +1,7 @@
 // Checks placement against independent flow computations: loads and moves are close to the optimum, and replicas span
 // as many zones as possible.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import { attainableShare, leastMoves } from './placement-oracles.ts'
 import { placementBytes, placementOf, type RingLayout } from '../../../src/core/ring/placement.ts'
@@ -22,8 +22,8 @@ const anotherZone = ['aaaabaabaaba', 'aaaabaaaaaba'].map((zones) => ({
 describe('for any members and any changes', () => {
   const cases = fc.tuple(histories(100), fc.integer({ min: 1, max: 5 }))
 
-  test('every partition has n primary replicas, in as many zones as possible', () => {
-    fc.assert(
+  test('every partition has n primary replicas, in as many zones as possible', async () => {
+    await fc.assert(
       fc.property(cases, ([history, n]) => {
         const { ringMembers } = history.at(-1) as RingLayout
         const zones = new Map(ringMembers.map(({ name, zone }) => [name, zone]))
@@ -37,8 +37,8 @@ describe('for any members and any changes', () => {
     )
   })
 
-  test('the largest share is within 2 % or one partition of the optimum', () => {
-    fc.assert(
+  test('the largest share is within 2 % or one partition of the optimum', async () => {
+    await fc.assert(
       fc.property(cases, ([history, n]) => {
         const { ringMembers } = history.at(-1) as RingLayout
         const primaries = namesOf(placementOf(history, Q, n), history.at(-1) as RingLayout)
@@ -52,8 +52,8 @@ describe('for any members and any changes', () => {
     )
   })
 
-  test('a change moves at most 10 % or one partition more than the minimum', () => {
-    fc.assert(
+  test('a change moves at most 10 % or one partition more than the minimum', async () => {
+    await fc.assert(
       fc.property(cases, ([history, n]) => {
         fc.pre(history.length > 1)
         const { ringMembers, successors } = history.at(-1) as RingLayout

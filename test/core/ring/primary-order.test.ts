@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { partitionId } from '../../../src/core/ring/partition.ts'
 import type { RingLayout } from '../../../src/core/ring/placement.ts'
@@ -32,8 +32,8 @@ const anyHistory = fc.tuple(histories(8), fc.constantFrom(0, 1, 2)).map(([histor
   return founders === 0 ? history : [{ ringMembers }, ...history]
 })
 
-test('after any history, each member is first in its share of the partitions that it holds', () => {
-  fc.assert(
+test('after any history, each member is first in its share of the partitions that it holds', async () => {
+  await fc.assert(
     fc.property(anyHistory, fc.integer({ min: 1, max: 5 }), (history, n) => {
       const ring = settled(history, n)
       const first = countsAt(ring, n, 0)
@@ -48,8 +48,8 @@ test('after any history, each member is first in its share of the partitions tha
   )
 })
 
-test('the balanced order keeps the replicas of every partition, also during a change', () => {
-  fc.assert(
+test('the balanced order keeps the replicas of every partition, also during a change', async () => {
+  await fc.assert(
     fc.property(anyHistory, fc.integer({ min: 1, max: 5 }), fc.boolean(), (history, n, isRead) => {
       fc.pre(history.length > 1)
       const [placed, reordered] = [0, 1].map((switches) => {

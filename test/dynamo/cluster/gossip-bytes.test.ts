@@ -1,5 +1,5 @@
 import { deflateRawSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   decodeGossip,
@@ -29,10 +29,10 @@ const initialMembers = Array.from({ length: 100 }, (_, i) => ({
 }))
 const TABLE = MemberTable.formed(uuidOf(1000), { clusterName: 'test', partitions: 1024, defaults: '' }, initialMembers)
 
-test('rumors and table deltas survive a round trip', () => {
+test('rumors and table deltas survive a round trip', async () => {
   const moved = TABLE.announce({ ...initialMembers[7]!, clientAddress: 'elsewhere:1' }) as MemberTable
   const news = moved.since(TABLE)
-  fc.assert(
+  await fc.assert(
     fc.property(rumors, fc.boolean(), (reported, hasNews) => {
       const linkedStorageOf = decodeGossip(encodeGossip(reported, hasNews ? packNews(news) : new Uint8Array(0)))
       expect(linkedStorageOf.rumors).toEqual(reported)
@@ -57,8 +57,8 @@ test('a delta holds little more than the changes, and brings an older table up t
   expect((now.merge(now.since(now)) as MemberTable).revision).toBe(now.revision)
 })
 
-test('arbitrary bytes either decode or throw MalformedBytes, and decompression is bounded', () => {
-  fc.assert(
+test('arbitrary bytes either decode or throw MalformedBytes, and decompression is bounded', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       try {
         unpackNews(decodeGossip(bytes).news)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { beginWrite, tallyWrite, writeVerdict } from '../../../src/core/quorum/write-tally.ts'
 import { Acknowledgements } from '../../../src/dynamo/coordinator/write/acknowledgements.ts'
@@ -29,8 +29,8 @@ const round = fc.record({
   sloppy: fc.boolean(),
 })
 
-test('counting gives the verdicts of a tally, and a result keeps the tally of its moment', () => {
-  fc.assert(
+test('counting gives the verdicts of a tally, and a result keeps the tally of its moment', async () => {
+  await fc.assert(
     fc.property(round, ({ order, failing, synced, w, sloppy }) => {
       const answers = new Acknowledgements({ primaries, writeTargets: primaries, fallbacks, others: null, w, sloppy })
       let tally = beginWrite({ primaries, fallbacks, required: w, sloppy })

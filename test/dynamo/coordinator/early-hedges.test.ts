@@ -1,13 +1,13 @@
 // Who is woken when a member falls silent, and what a forwarded request then does.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { EarlyHedges, NOT_WAITING } from '../../../src/dynamo/coordinator/replicas/early-hedges.ts'
 import { Forwarder } from '../../../src/dynamo/coordinator/replicas/forwarding.ts'
 import { SystemClock } from '../../../src/server/io/system-clock.ts'
 
-test('the waiters that are woken are those that a Set would hold', () => {
-  fc.assert(
+test('the waiters that are woken are those that a Set would hold', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(5), { size: 'medium' }), (toggles) => {
       const hedges = new EarlyHedges({ silent: new Set(), reachable: () => true })
       const woken: number[] = []

@@ -2,7 +2,7 @@
 // `explain`, which skips the fast path: once in batches and once in single messages. Outcome, receipt and stored state
 // must be equal.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { EMPTY_CONTEXT } from '../../../src/core/causality/context-token.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -112,7 +112,7 @@ function endsOf(results: readonly Played[]): string[] {
 test('a read that begins on the fast path ends like a full round', { timeout: 120_000 }, async () => {
   const results: Played[] = []
   await fc.assert(
-    fc.asyncProperty(script, fc.boolean(), async (given, isPipelined) => {
+    fc.property(script, fc.boolean(), async (given, isPipelined) => {
       results.push(await playEveryWay(given, { method: 'get', options: OPTIONS }, isPipelined))
     }),
     { numRuns: RUNS },
@@ -143,7 +143,7 @@ test(
     )
     const results: Played[] = []
     await fc.assert(
-      fc.asyncProperty(script, extras, async (given, extra) => {
+      fc.property(script, extras, async (given, extra) => {
         const settings = { ...given.settings, conflict: 'siblings' as const }
         const options = { ...OPTIONS, content, ...extra }
         results.push(await playEveryWay({ ...given, settings }, { method: 'put', options }, false))
@@ -160,7 +160,7 @@ test.for([
 ] as const)('a %s ends the same after the fast path', { timeout: 120_000 }, async ([method, end]) => {
   const results: Played[] = []
   await fc.assert(
-    fc.asyncProperty(script, async (given) => {
+    fc.property(script, async (given) => {
       results.push(await playEveryWay(given, { method, options: { ...OPTIONS, ttlMs: 3000 } }, false))
     }),
     { numRuns: RUNS },
@@ -174,7 +174,7 @@ test('a write ends the same in batches and alone', { timeout: 120_000 }, async (
   const extras = fc.record({ context: fc.constantFrom(...contexts), ttlMs: fc.constant(3000) }, { requiredKeys: [] })
   const results: Played[] = []
   await fc.assert(
-    fc.asyncProperty(script, extras, fc.boolean(), async (given, extra, isPipelined) => {
+    fc.property(script, extras, fc.boolean(), async (given, extra, isPipelined) => {
       const options = { ...OPTIONS, content, ...extra }
       results.push(await playEveryWay(given, { method: 'put', options }, isPipelined))
     }),

@@ -1,6 +1,6 @@
 // The order in which a read asks replicas that are not equally far.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { nearFirst } from '../../../src/dynamo/coordinator/read/read-targets.ts'
 import { isClearlyFarther } from '../../../src/dynamo/link/distances.ts'
@@ -54,9 +54,9 @@ test.for<[string, Situation, string]>([
   expect(orderOf('abc', situation)).toBe(expected)
 })
 
-test('the replicas that a read asks first are not clearly farther than the nearest quorum', () => {
+test('the replicas that a read asks first are not clearly farther than the nearest quorum', async () => {
   const roundTrips = fc.array(fc.nat(200), { minLength: 5, maxLength: 5 })
-  fc.assert(
+  await fc.assert(
     fc.property(roundTrips, fc.integer({ min: 1, max: 5 }), (ms, quorum) => {
       const distances = Object.fromEntries(ms.map((one, at) => ['abcde'[at]!, one]))
       const order = orderOf('abcde', { distances, quorum }).split('')

@@ -3,7 +3,7 @@
 // hedge delay it waits for primaries that can still make W. A read succeeds exactly when the R-th complete primary
 // answers. Either fails only when it can no longer succeed.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { FanOut } from '../../../src/dynamo/coordinator/replicas/fan-out.ts'
 import { FullReplicas } from '../../../src/dynamo/coordinator/replicas/full-replicas.ts'
@@ -118,7 +118,7 @@ const slotsOf = (heard: readonly Heard[]): number =>
 test('a write succeeds with the W-th slot, fails only when it must, and leaves a hint for each primary that missed it', async () => {
   const seen = { met: 0, unknown: 0, 'not-applied': 0 }
   await fc.assert(
-    fc.asyncProperty(params, async ({ primaries, fallbacks, required, sloppy }) => {
+    fc.property(params, async ({ primaries, fallbacks, required, sloppy }) => {
       const members = new Members(primaries, fallbacks)
       const { time } = members
       const heard: Heard[] = []
@@ -298,7 +298,7 @@ function readAnswer({ behaviour, holds }: Script): ReadAnswer {
 test('a read succeeds with the R-th complete primary, and returns exactly the union of their versions', async () => {
   const seen = { met: 0, failed: 0, late: 0 }
   await fc.assert(
-    fc.asyncProperty(params, fc.boolean(), async ({ primaries, required }, askAll) => {
+    fc.property(params, fc.boolean(), async ({ primaries, required }, askAll) => {
       const members = new Members(primaries, [])
       const { time } = members
       const complete: { readonly at: number; readonly from: string; readonly keyState: KeyState | null }[] = []

@@ -14,7 +14,12 @@ function begin(isUrgent = false) {
   const batches: { at: number; keys: number; running: number }[] = []
   const state = { running: 0, pauses: 0, added: 0, swept: 0 }
   const from = performance.now()
-  const throttle = { isUrgent, afterRequests: () => Promise.resolve(void state.pauses++) }
+  const throttle = {
+    isUrgent,
+    afterRequests: async () => {
+      state.pauses++
+    },
+  }
   const clock = Object.assign(new SystemClock(), { monotonic: () => performance.now() })
   const queue = new SweepQueue(
     { clock, background: () => {}, isServing: () => true },

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { joinFrames } from '../../../scripts/harness/peer-frames.ts'
 import { FrameReader, writeLength } from '../../../src/dynamo/link/framing.ts'
@@ -11,9 +11,9 @@ function readAll(reader: FrameReader): string[] {
 }
 
 describe('framing', () => {
-  test('gives the same frames however the stream is cut', () => {
+  test('gives the same frames however the stream is cut', async () => {
     const bodies = fc.array(fc.uint8Array({ minLength: 1, maxLength: 300 }), { minLength: 1, maxLength: 20 })
-    fc.assert(
+    await fc.assert(
       fc.property(bodies, fc.array(fc.nat(6000), { maxLength: 30 }), (frames, cuts) => {
         const stream = joinFrames(frames)
         const reader = new FrameReader()
@@ -49,14 +49,14 @@ describe('framing', () => {
     expect(lengths).toEqual([large.length, small.length, large.length])
   })
 
-  test('reassembles a frame from parts that are interleaved with other frames', () => {
+  test('reassembles a frame from parts that are interleaved with other frames', async () => {
     const prefixed = (length: number, ...bytes: Uint8Array[]): Buffer => {
       const prefix = Buffer.alloc(LENGTH_BYTES)
       writeLength(prefix, 0, length)
       return Buffer.concat([prefix, ...bytes])
     }
     const size = fc.integer({ min: 1, max: 5000 })
-    fc.assert(
+    await fc.assert(
       fc.property(size, fc.array(size, { maxLength: 8 }), size, (length, partSizes, step) => {
         const large = Uint8Array.from({ length }, (_, i) => i)
         const whole = joinFrames([large]).subarray(LENGTH_BYTES)
@@ -111,9 +111,9 @@ describe('framing', () => {
     }
   })
 
-  test('never delivers a frame with a flipped bit', () => {
+  test('never delivers a frame with a flipped bit', async () => {
     const bodies = fc.array(fc.uint8Array({ minLength: 1, maxLength: 60 }), { minLength: 1, maxLength: 4 })
-    fc.assert(
+    await fc.assert(
       fc.property(bodies, fc.nat(), fc.nat(7), (frames, place, bit) => {
         const stream = joinFrames(frames)
         const at = place % stream.length

@@ -1,14 +1,14 @@
 // A request is served once, however the network reorders, repeats or drops frames.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { RequestDeduplicator } from '../../../src/dynamo/link/request-deduplicator.ts'
 
-test('each id is new exactly once, under any reordering, repetition and gaps', () => {
+test('each id is new exactly once, under any reordering, repetition and gaps', async () => {
   const ids = fc
     .uniqueArray(fc.integer({ min: 1, max: 900 }), { minLength: 1, maxLength: 200 })
     .chain((given) => fc.shuffledSubarray([...given, ...given, ...given], { minLength: 3 * given.length }))
-  fc.assert(
+  await fc.assert(
     fc.property(ids, (came) => {
       const deduplicator = new RequestDeduplicator(1024)
       expect(came.filter((id) => deduplicator.isNew(id)).sort()).toEqual([...new Set(came)].sort())

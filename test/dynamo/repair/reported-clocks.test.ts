@@ -1,6 +1,6 @@
 // A copied clock stands in for a pull only if that pull would have brought nothing.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { ReportedClocks } from '../../../src/dynamo/repair/reported-clocks.ts'
@@ -38,6 +38,6 @@ test('whatever counts as pulled, this node has all that the peer had at that tim
       expect(pulled.stable.isSubsetOf(peerAt[pulled.untilMs]!)).toBe(true)
     }
   })
-  fc.assert(property, { seed: 1, numRuns: 300 })
+  await fc.assert(property, { seed: 1, numRuns: 300 })
   expect(counted).toBeGreaterThan(100)
 })

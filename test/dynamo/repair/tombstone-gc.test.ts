@@ -1,5 +1,5 @@
 // Tombstone GC scans only the leaves that may be due. It must miss nothing, and scan nothing else.
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/causality/attempts.ts'
 import { lastActorOf } from '../../../src/core/causality/actor.ts'
@@ -72,7 +72,9 @@ class PurgingPrimary {
   /** Makes each wait for the WAL last until `meanwhile` has ended. */
   duringSyncs(meanwhile: () => unknown) {
     vi.spyOn(this.primary.storage, 'isSynced').mockReturnValue(false)
-    return vi.spyOn(this.primary.storage, 'synced').mockImplementation(async () => void (await meanwhile()))
+    return vi.spyOn(this.primary.storage, 'synced').mockImplementation(async () => {
+      await meanwhile()
+    })
   }
 
   async put(
@@ -263,7 +265,7 @@ describe('tombstone GC', () => {
     )
     let purged = 0
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60, size: 'max' }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 10, maxLength: 60, size: 'max' }), async (steps) => {
         const x = await PurgingPrimary.open()
         for (const one of steps) {
           if (one.do === 'put') await x.put(one.key, 'v', one)

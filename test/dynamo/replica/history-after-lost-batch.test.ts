@@ -1,7 +1,7 @@
 // The converse of `claims-after-corruption.test.ts`: a record whose own WAL entry is intact keeps its whole causal
 // history, whatever else was lost.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Dot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -71,7 +71,7 @@ test('a write that arrived after its successor stays superseded', async () => {
 
 test('no history is forgotten, for any arrival order and any lost batch', async () => {
   await fc.assert(
-    fc.asyncProperty(arrivals, fc.nat(), (writes, at) => expectNothingForgotten(writes, at % writes.length)),
+    fc.property(arrivals, fc.nat(), (writes, at) => expectNothingForgotten(writes, at % writes.length)),
     { numRuns: 300 },
   )
 })

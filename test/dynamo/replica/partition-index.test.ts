@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { EMPTY_RECORD, type KeyRecord } from '../../../src/core/causality/record.ts'
@@ -20,13 +20,13 @@ function recordOf(counter: number): KeyRecord {
   }
 }
 
-test('a tree that is made in steps, while records come, change and go, is the one made at once', () => {
+test('a tree that is made in steps, while records come, change and go, is the one made at once', async () => {
   const change = fc.record({
     key: fc.integer({ min: 0, max: 40 }),
     isRemoval: fc.boolean(),
     steps: fc.integer({ min: 0, max: 4 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(40), fc.array(change, { maxLength: 80 }), (before, changes) => {
       const memtable = new PackedMemtable()
       const indexes = new PartitionIndexes(memtable, () => 1)

@@ -1,6 +1,6 @@
 // Checks the arena against a plain map while random items are added, freed and moved by compaction.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { Arena, type Ref } from '../../../src/dynamo/storage/memtable/arena.ts'
 import { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
@@ -82,9 +82,9 @@ class Owner {
   }
 }
 
-it('keeps every item intact when compaction moves it', () => {
+it('keeps every item intact when compaction moves it', async () => {
   let moved = 0
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(STEP, { maxLength: 400, size: 'max' }),
       fc.constantFrom(0, 0, 100_000),

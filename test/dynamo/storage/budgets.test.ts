@@ -98,7 +98,9 @@ describe('memory', () => {
 
   test('forces a rate-limited collection when released data has not been collected', () => {
     let asked = 0
-    const { budget, state } = memory(300 * MIB, () => void asked++)
+    const { budget, state } = memory(300 * MIB, () => {
+      asked++
+    })
     state.data = 190 * MIB
     for (let now = 0; now < 5000; now += 100) expect(budget.refresh(now)).toBe('full')
     expect(asked).toBe(0)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import type { Dot } from '../../../src/core/causality/dot.ts'
@@ -64,8 +64,8 @@ function decoded(body: Buffer, count: number): object[] {
 }
 
 describe('record entries', () => {
-  it('round-trip, whatever precedes them in the frame', () => {
-    fc.assert(
+  it('round-trip, whatever precedes them in the frame', async () => {
+    await fc.assert(
       fc.property(fc.array(PUT, { maxLength: 12 }), (puts) => {
         const wanted = puts.map((put, i) => ({
           ...put,
@@ -83,8 +83,8 @@ describe('record entries', () => {
     expect(() => decoded(encoded([put]), 1)).toThrow(MalformedBytes)
   })
 
-  it('throw only MalformedBytes when truncated or corrupted', () => {
-    fc.assert(
+  it('throw only MalformedBytes when truncated or corrupted', async () => {
+    await fc.assert(
       fc.property(fc.array(PUT, { minLength: 1, maxLength: 4 }), fc.nat(), fc.nat(255), (puts, at, mask) => {
         const body = encoded(puts)
         const affected = Buffer.from(body)

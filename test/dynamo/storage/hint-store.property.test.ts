@@ -2,7 +2,7 @@
 // restarts. After a crash, every synced change must be present, unsynced ones may be, and nothing else may.
 
 import { deepEqual, equal, ok } from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -196,7 +196,7 @@ class Play {
 
 test('the hint store matches a map model', { timeout: 60_000 }, async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 30, size: 'max' }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 30, size: 'max' }), async (steps) => {
       const disk = new CrashDisk()
       const play = new Play(await openStorage(disk), disk)
       for (const one of steps) await play.do(one)

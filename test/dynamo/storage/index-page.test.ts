@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { PartitionTable } from '../../../src/dynamo/storage/memtable/partition-table.ts'
 
@@ -53,8 +53,8 @@ function removeFirst(table: PartitionTable, model: [number, number][], hash: num
 }
 
 describe('the index of a partition', () => {
-  it('matches a sorted list of its entries', () => {
-    fc.assert(
+  it('matches a sorted list of its entries', async () => {
+    await fc.assert(
       fc.property(STEPS, (steps) => {
         const table = new PartitionTable()
         const model: [number, number][] = []

@@ -19,11 +19,9 @@ it('large clocks do not trigger a checkpoint on every write', async () => {
   await storage.synced(storage.lastLsn)
   for (let i = 0; i < 3000; i++) await Promise.resolve()
   const before = storage.status.stats
-  let written = 0
   for (let i = 0; i < 200; i++) {
     await storage.synced(storage.putRecord(3, 'b', 'k', Buffer.alloc(100, i), [{ actor: ACTOR, counter: i + 1 }]))
     for (let n = 0; n < 300; n++) await Promise.resolve()
-    written += 150
   }
   const { checkpoints } = storage.status.stats
   // 30 kB of WAL is too little to make a checkpoint due.

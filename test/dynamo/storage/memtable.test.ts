@@ -1,5 +1,5 @@
 import { Split, whole } from '../../../src/core/bytes.ts'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { compareHash64 } from '../../../src/core/hash64.ts'
 import { keyHash } from '../../../src/core/ring/key-hash.ts'
@@ -53,8 +53,8 @@ function recordOf(size: number, marker: number, random: SeededRandom): Buffer | 
 const shown = ({ bucket, key, bytes }: MemtableEntry): string => `${bucket}/${key} ${bytes.length}`
 
 describe('memtable', () => {
-  it('matches a sorted model in scans from any position and in usage counts', () => {
-    fc.assert(
+  it('matches a sorted model in scans from any position and in usage counts', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(CHANGE, fc.boolean()), { maxLength: 60 }), (changes) => {
         const table = new PackedMemtable()
         const model = new Map<string, Change>()
@@ -85,9 +85,9 @@ describe('memtable', () => {
     )
   })
 
-  it('sift matches a filter over a full scan', () => {
+  it('sift matches a filter over a full scan', async () => {
     const anyHash = fc.integer({ min: 0, max: 0xffff_ffff })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(CHANGE, { maxLength: 60 }), anyHash, anyHash, fc.nat(20), (changes, one, other, min) => {
         const table = new PackedMemtable()
         for (const change of changes) apply(table, new Map(), { ...change, size: change.size ?? 0 })
@@ -139,8 +139,8 @@ describe('memtable', () => {
     expect([...steps].map((entry) => entry && shown(entry))).toEqual(wanted.slice(1))
   })
 
-  it('a scan during changes yields each surviving key once, in order, with its current bytes', () => {
-    fc.assert(
+  it('a scan during changes yields each surviving key once, in order, with its current bytes', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.array(CHANGE, { maxLength: 4 }), { maxLength: 40 }), (steps) => {
         const table = new PackedMemtable()
         const model = new Map<string, Change>()
@@ -168,7 +168,7 @@ describe('memtable', () => {
     )
   })
 
-  it('matches a map under interleaved lookups and changes in several partitions', () => {
+  it('matches a map under interleaved lookups and changes in several partitions', async () => {
     const step = fc.record({
       partition: fc.constantFrom(1, 2),
       bucket: fc.constantFrom('a', 'b'),
@@ -176,7 +176,7 @@ describe('memtable', () => {
       kind: fc.constantFrom('put', 'remove', 'get', 'has'),
       size: fc.nat(9),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const table = new PackedMemtable()
         const model = new Map<string, Buffer>()

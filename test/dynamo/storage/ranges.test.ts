@@ -1,6 +1,6 @@
 // Checkpoints of many small ranges: recovery after random changes and crashes, and disk usage.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
@@ -68,7 +68,7 @@ describe('checkpoint ranges', () => {
   it('recover everything durable, wherever the process crashes', async () => {
     let files = 0
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.array(STEP, { minLength: 5, maxLength: 60 }), { minLength: 1, maxLength: 4 }),
         fc.integer({ min: 5, max: 400 }),
         fc.option(fc.nat()),

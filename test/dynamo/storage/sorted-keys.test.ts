@@ -1,6 +1,6 @@
 // The sorted pages of an ordered bucket's index, against a plain sorted list.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { keyOf } from '../../../scripts/harness/load/key-space.ts'
 import { compareUtf8 } from '../../../src/core/bytes.ts'
@@ -10,9 +10,9 @@ const text = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'é', '\uffff', '
 const key = fc.tuple(text, fc.constantFrom(1, 200, 1000)).map(([start, length]) => start + 'x'.repeat(length))
 const byBytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b))
 
-test('ranges match a sorted list in both directions, while pages split and merge', () => {
+test('ranges match a sorted list in both directions, while pages split and merge', async () => {
   const steps = fc.array(fc.tuple(key, fc.boolean()), { size: 'large' })
-  fc.assert(
+  await fc.assert(
     fc.property(steps, text, text, (changes, from, to) => {
       const [keys, model] = [new SortedKeys(), new Set<string>()]
       for (const [at, [one, isAdded]] of changes.entries()) {
@@ -32,8 +32,8 @@ test('ranges match a sorted list in both directions, while pages split and merge
   )
 })
 
-test('text is compared as its UTF-8 bytes', () => {
-  fc.assert(fc.property(text, text, (a, b) => Math.sign(compareUtf8(a, b)) === byBytes(a, b)))
+test('text is compared as its UTF-8 bytes', async () => {
+  await fc.assert(fc.property(text, text, (a, b) => Math.sign(compareUtf8(a, b)) === byBytes(a, b)))
 })
 
 test('random keys take at most ten bytes beyond their own', () => {

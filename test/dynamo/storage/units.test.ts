@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
   type Coverage,
@@ -15,8 +15,8 @@ const COVERAGE: fc.Arbitrary<Coverage> = fc
   .map(([from, length, isOpen, batch]) => ({ from, to: isOpen ? UNITS_END : from + length, lsn: batch + 1, batch }))
 
 describe('units', () => {
-  it('are tiled by layers, and each maps to the last file that covers it', () => {
-    fc.assert(
+  it('are tiled by layers, and each maps to the last file that covers it', async () => {
+    await fc.assert(
       fc.property(fc.array(COVERAGE, { maxLength: 12 }), (files) => {
         const layers = layersOf<Coverage>(NOTHING, files)
         expect(layers[0]?.from).toBe(0)

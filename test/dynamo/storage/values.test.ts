@@ -1,6 +1,6 @@
 // Values on disk, on one storage with a disk that can be held up, filled and damaged.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -79,7 +79,9 @@ describe('values on disk', { timeout: 60_000 }, () => {
     }
     const after = disk.powerCut()
     const read: string[] = []
-    after.fault = (operation, name) => void (operation === 'read' && read.push(name))
+    after.fault = (operation, name) => {
+      if (operation === 'read') read.push(name)
+    }
     const again = await openStorage(after)
     expect([formatOf(after), read.filter((name) => name.startsWith('values-'))]).toEqual([6, []])
     await again.close()
@@ -149,7 +151,9 @@ describe('values on disk', { timeout: 60_000 }, () => {
     put(0, bytesOf(0, 1))
     await onDisk(1)
     const held = Promise.withResolvers()
-    disk.delay = async (operation) => void (operation === 'read' && (await held.promise))
+    disk.delay = async (operation) => {
+      if (operation === 'read') await held.promise
+    }
     const reading = get(0)
     await storage.synced(remove(0))
     await new Promise((resolve) => FAST.after(5000, resolve))
@@ -165,7 +169,7 @@ describe('values on disk', { timeout: 60_000 }, () => {
     const damages = fc.array(fc.record({ file: fc.nat(), at: fc.nat(), isCut: fc.boolean() }), { maxLength: 3 })
     let savedReads = 0
     await fc.assert(
-      fc.asyncProperty(keys, damages, async (keys, damages) => {
+      fc.property(keys, damages, async (keys, damages) => {
         const disk = new CrashDisk()
         const first = await open(disk, 'disk')
         for (const [key, { lengths }] of keys.entries())
@@ -186,10 +190,14 @@ describe('values on disk', { timeout: 60_000 }, () => {
           .map((key) => decodeRecord(storage.memtable.get(PARTITION, 'b', `${key}`).bytes).versions)
         const shown = (loaded: readonly (readonly Version[])[]) =>
           loaded.map((all) => all.map((one) => isReferenced(one) || Buffer.from(one.content.bytes).toString()))
-        damaged.fault = (operation) => void (operation === 'read' && savedReads--)
+        damaged.fault = (operation) => {
+          if (operation === 'read') savedReads--
+        }
         const together = shown(await storage.loadTogether(records))
         const { corrupt } = storage.status.valueStats
-        damaged.fault = (operation) => void (operation === 'read' && savedReads++)
+        damaged.fault = (operation) => {
+          if (operation === 'read') savedReads++
+        }
         const alone = shown(await Promise.all(records.map((all) => storage.load(first.nameOf(0), all, 'none'))))
         expect([together, 2 * corrupt]).toEqual([alone, storage.status.valueStats.corrupt])
       }),

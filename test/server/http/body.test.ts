@@ -1,6 +1,6 @@
 import { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { readBody } from '../../../src/server/http/requests/body.ts'
 
@@ -25,7 +25,7 @@ test('a body is a copy of its chunks, however it is split, and reserves exactly 
   const length = fc.oneof(fc.integer({ min: 0, max: 300 }), fc.constantFrom(65_535, 65_536, 65_537, BYTES_MAX))
   const sizes = fc.array(fc.integer({ min: 1, max: 70_000 }), { maxLength: 20 })
   await fc.assert(
-    fc.asyncProperty(length, sizes, fc.boolean(), async (bytes, steps, isChunked) => {
+    fc.property(length, sizes, fc.boolean(), async (bytes, steps, isChunked) => {
       const all = Buffer.alloc(bytes, 'a body, again and again')
       const chunks: Buffer[] = []
       for (let at = 0, i = 0; at < bytes; i++) {

@@ -1,7 +1,7 @@
 // Random requests never cause a 500, and every error response is a well-formed problem.
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { FastifyInstance } from 'fastify'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { PROBLEMS } from '../../../src/server/http/errors/problems.ts'
@@ -25,7 +25,7 @@ const body = fc.oneof(
 test('thousands of random requests get well-formed responses', { timeout: 120_000 }, async () => {
   const statuses = new Map<number, number>()
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       method,
       path.filter((where) => where.startsWith('/')),
       query,

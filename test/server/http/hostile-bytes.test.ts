@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { HttpLimits } from '../../../src/server/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { bodyOf, exchange, halfClosed, isWhole, statusOf } from './exchange.ts'
@@ -48,7 +48,7 @@ test('any UTF-8 key is decoded correctly, however much of it is percent-encoded'
     .string({ unit: 'binary', minLength: 1, maxLength: 200 })
     .filter((key) => key.isWellFormed() && key !== '.' && key !== '..')
   await fc.assert(
-    fc.asyncProperty(anyKey, async (key) => {
+    fc.property(anyKey, async (key) => {
       for (const spelled of [encodeURIComponent(key), encodeAll(key)]) {
         const text = await exchange(server.port, request('GET', `/v1/kv/b/${spelled}`))
         expect(statusOf(text)).toBe(404)

@@ -73,7 +73,12 @@ describe('an onRequest hook', () => {
 
   test('sees a request beyond the connection limit', async () => {
     let seen = 0
-    await restartWith(() => Promise.resolve(void seen++), { connectionsMax: 0 })
+    await restartWith(
+      async () => {
+        seen++
+      },
+      { connectionsMax: 0 },
+    )
     expect(await finalStatus(request('GET /v1/kv/b/k'))).toBe(503)
     expect(seen).toBe(1)
   })

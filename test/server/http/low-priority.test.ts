@@ -1,6 +1,6 @@
 // How batches of low priority take turns, in virtual time.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import {
   GIVE_WAY_MS_MAX,
@@ -89,7 +89,7 @@ test('under a heavy load, a batch gets as many operations as the other callers',
 
 test('every key runs once and in order, and a slow batch does not hold up the others', async () => {
   const batch = fc.record({ keys: fc.nat(1000), sliceMs: fc.constantFrom(1, 20, 300, 60_000) })
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(batch, { maxLength: 5 }),
     fc.constantFrom(0, 0.02, 5),
     async (batches, load) => {

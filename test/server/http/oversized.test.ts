@@ -1,7 +1,7 @@
 // Oversized input is refused before it is parsed, and what is parsed takes bounded time and heap.
 
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { pack } from 'msgpackr'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
@@ -75,7 +75,7 @@ test('the densest and the deepest value that a map can hold are accepted', async
     expect((await post('/v1/kv/maps/k/update', `{"set":{"a":${value}}}`)).statusCode).toBe(200)
 })
 
-test('an update accepts exactly the values that are JSON, and keeps their meaning', () => {
+test('an update accepts exactly the values that are JSON, and keeps their meaning', async () => {
   const attempt = (parse: () => unknown): unknown => {
     try {
       return parse()
@@ -88,7 +88,7 @@ test('an update accepts exactly the values that are JSON, and keeps their meanin
     const stored = () => readUpdateBody(Buffer.from(`{"set":{"a":${text}}}`)).set?.[0]?.[1] ?? ''
     expect(attempt(() => JSON.parse(stored()))).toEqual(attempt(() => JSON.parse(text)))
   })
-  fc.assert(property, { numRuns: 2000 })
+  await fc.assert(property, { numRuns: 2000 })
 })
 
 test('decoded batches and JSON bodies have budgets, beside which small requests pass', async () => {

@@ -1,6 +1,6 @@
 // A delete by prefix over HTTP: against a plain model in every mode, and what it refuses.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, expect, test, vi } from 'vitest'
 import { PRESETS } from '../../../src/core/membership/bucket-settings.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
@@ -80,7 +80,7 @@ test.each([
   const namesOf = (keys: Buffer[]): string[] => [...new Set(keys.map(nameOfKey))].sort()
   const begins = (key: Buffer, start: string): boolean => Buffer.from(start).every((byte, at) => key[at] === byte)
   const drawn = cases(bucket.startsWith('redis'))
-  const property = fc.asyncProperty(drawn, fc.constantFrom(1, 3, 1000), async ({ prefix, keys }, limit) => {
+  const property = fc.property(drawn, fc.constantFrom(1, 3, 1000), async ({ prefix, keys }, limit) => {
     const all = namesOf(keys)
     const isSpared = (key: Buffer): boolean =>
       settings.conflict === 'atomic' && nameOfKey(key).startsWith(RECORDS) && !prefix.startsWith('~quorate/')

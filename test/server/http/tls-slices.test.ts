@@ -6,7 +6,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import type { Writable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { connect, TLSSocket } from 'node:tls'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
 import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { terminateTls } from '../../../src/server/http/connections/tls-termination.ts'
@@ -152,7 +152,7 @@ test('any writes arrive in order, even at a client that has closed its sending s
   const writes = fc.array(fc.record({ length, encoding: fc.constantFrom('utf8', 'latin1', undefined) }), {
     maxLength: 6,
   })
-  const property = fc.asyncProperty(writes, fc.boolean(), async (all, isCorked) => {
+  const property = fc.property(writes, fc.boolean(), async (all, isCorked) => {
     const { client, writer } = await accept()
     client.end()
     const written: number[] = []

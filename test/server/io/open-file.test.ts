@@ -7,7 +7,9 @@ import { open } from '../../../src/server/io/open-file.ts'
 test("a handle works without the methods that Yarn's Plug'n'Play does not implement", async () => {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'quorate-open-'))
   process.versions['pnp'] = '3'
-  onTestFinished(() => void delete process.versions['pnp'])
+  onTestFinished(() => {
+    delete process.versions['pnp']
+  })
   await using handle = await open(join(folder.path, 'file'), 'w')
   for (const method of ['sync', 'datasync', 'utimes']) {
     const spy = vi.spyOn(Object.getPrototypeOf(handle), method).mockRejectedValue(new Error('Method not implemented.'))

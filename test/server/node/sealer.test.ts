@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { SEAL_CHARS } from '../../../src/core/causality/context-token.ts'
 import { createSealer } from '../../../src/server/node/sealer.ts'
@@ -9,8 +9,8 @@ const sealers = [
 ] as const
 
 describe.each(sealers)('a seal %s', (_name, sealer) => {
-  test('is deterministic base64url text of a fixed length', () => {
-    fc.assert(
+  test('is deterministic base64url text of a fixed length', async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.string(), fc.string(), (bucket, key, payload) => {
         const seal = sealer.seal(bucket, key, payload)
         expect(seal).toMatch(new RegExp(`^[A-Za-z0-9_-]{${SEAL_CHARS}}$`))
@@ -21,8 +21,8 @@ describe.each(sealers)('a seal %s', (_name, sealer) => {
       }),
     )
   })
-  test('changes with any change to the payload', () => {
-    fc.assert(
+  test('changes with any change to the payload', async () => {
+    await fc.assert(
       fc.property(fc.string({ minLength: 1, maxLength: 200 }), fc.nat(), fc.nat(0xffff), (payload, place, other) => {
         const at = place % payload.length
         const altered = payload.slice(0, at) + String.fromCharCode(other) + payload.slice(at + 1)

@@ -1,6 +1,6 @@
 // The names under which keys that are not UTF-8 are stored.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { BINARY_KEY_BYTES_MAX, keyOfName, nameOfKey, prefixesOfNames } from '../../../src/support/binary-keys.ts'
 import { checkKey } from '../../../src/server/service/checks.ts'
@@ -8,8 +8,8 @@ import { checkKey } from '../../../src/server/service/checks.ts'
 const ESCAPE = '\uFDD0quorate:redis-binary:'
 const bytes = fc.uint8Array().map((array) => Buffer.from(array))
 
-it('gives every key back', () => {
-  fc.assert(fc.property(bytes, (key) => key.equals(Buffer.from(keyOfName(nameOfKey(key))))))
+it('gives every key back', async () => {
+  await fc.assert(fc.property(bytes, (key) => key.equals(Buffer.from(keyOfName(nameOfKey(key))))))
 })
 
 it('leaves text as it is, unless it is exactly the name of a binary key', () => {
@@ -24,9 +24,9 @@ it('has a limit that is the limit of the name', () => {
   expect(rejectionAt(BINARY_KEY_BYTES_MAX + 1)).toMatchObject({ reason: 'name-too-long' })
 })
 
-it('lists a key that starts with some text under exactly one prefix', () => {
+it('lists a key that starts with some text under exactly one prefix', async () => {
   const starts = fc.oneof(fc.string({ unit: 'grapheme' }), fc.constantFrom('\uFDD0', ESCAPE))
-  fc.assert(
+  await fc.assert(
     fc.property(starts, bytes, (start, rest) => {
       const name = nameOfKey(Buffer.concat([Buffer.from(start), rest]))
       return prefixesOfNames(start).filter((prefix) => name.startsWith(prefix)).length === 1

@@ -1,6 +1,6 @@
 // The limits on the work of one command on copies of keys, where nothing can pause it, and on that of cjson.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { encodeSet } from '../../../src/extensions/key-commands/model/collections.ts'
 import type { Cell } from '../../../src/extensions/key-commands/model/steps.ts'
@@ -80,9 +80,9 @@ it('encodes long strings as JSON, up to a limit on the escaped text', () => {
   expect(() => encodeJson('\x01'.repeat(LUA_JSON_BYTES_MAX / 4))).toThrow(/cjson.encode returns at most/)
 })
 
-it('decodes any escapes in JSON to UTF-8', () => {
+it('decodes any escapes in JSON to UTF-8', async () => {
   const escapes = ['a', 'u0041', '\\\\', '\\"', '\\u0022', '\\u005c', '\\u00e9', '\\u4E00', '\\ud83d', '\\ude00']
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(...escapes) }), (text) => {
       expect(decodeJson(`"${text}"`)).toBe(Buffer.from(JSON.parse(`"${text}"`) as string).toString('latin1'))
     }),

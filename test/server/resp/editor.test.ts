@@ -1,6 +1,6 @@
 // Commands make new versions of a collection, which are encoded only when their bytes are needed.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { SORTED_SET } from '../../../src/extensions/key-commands/model/collections.ts'
 import type { Cell } from '../../../src/extensions/key-commands/model/steps.ts'
@@ -50,13 +50,13 @@ it('keeps none of the changes of a command that is too large', () => {
   expect(textOf(draft.cell)).toBe('["a","b","d"]')
 })
 
-it('gives the replies and the value that a draft for each command gives', () => {
+it('gives the replies and the value that a draft for each command gives', async () => {
   const changes = ['zadd k # m#', 'zincrby k -# m#', 'zrem k m#', 'zpopmax k', 'zremrangebyrank k # #', 'del k']
   const others = ['zrange k 0 -1', 'zrank k m#', 'type k', 'sadd k m#', 'hset k m# #', 'hdel k m#', 'hgetall k']
   const lines = fc
     .tuple(fc.constantFrom(...changes, ...others), fc.nat(4))
     .map(([line, number]) => line.replaceAll('#', String(number)))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(lines, { size: 'medium' }), (all) => {
       const shared = draftOf(ABSENT)
       let separate = draftOf(ABSENT)

@@ -1,16 +1,16 @@
 // The patterns of KEYS and the scans, and the limit on their work.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { Glob } from '../../../src/server/resp/glob.ts'
 
 const matches = (pattern: string, text: string): boolean => new Glob(Buffer.from(pattern)).matches(text)
 
-it('matches what the equivalent regular expression does', () => {
+it('matches what the equivalent regular expression does', async () => {
   const tokens = { a: 'a', b: 'b', '*': '.*', '?': '.', '[a-b]': '[a-b]', '[^a]': '[^a]', '\\*': '\\*' }
   const patterns = fc.array(fc.constantFrom(...Object.entries(tokens)), { maxLength: 7 })
   const texts = fc.string({ unit: fc.constantFrom('a', 'b', '*'), maxLength: 8 })
-  fc.assert(
+  await fc.assert(
     fc.property(patterns, texts, (pattern, text) => {
       const expression = new RegExp(`^${pattern.map(([, source]) => source).join('')}$`)
       expect(matches(pattern.map(([token]) => token).join(''), text)).toBe(expression.test(text))

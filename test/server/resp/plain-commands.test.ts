@@ -1,6 +1,6 @@
 // The shortcut for plain commands must mean what the command table means.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { KeyCommand, Shared } from '../../../src/server/resp/commands/command.ts'
 import { COMMANDS } from '../../../src/server/resp/commands/table.ts'
@@ -20,9 +20,9 @@ const command = fc.oneof(
   fc.tuple(fc.constant('SETEX'), key, time, value),
 )
 
-test('a plain command has the operations of its plan', () => {
+test('a plain command has the operations of its plan', async () => {
   let plain = 0
-  fc.assert(
+  await fc.assert(
     fc.property(command, (texts) => {
       const parser = new Parser(VALUE_BYTES_MAX)
       const bulks = texts.map((text) => `$${Buffer.byteLength(text)}\r\n${text}\r\n`)

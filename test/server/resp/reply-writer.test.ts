@@ -1,7 +1,7 @@
 // Replies reach the socket in order and in one write, and large ones are not copied.
 
 import { Writable } from 'node:stream'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { encodeReply } from '../../../src/server/resp/reply.ts'
 import { type Outgoing, sizeOf, writeReplies } from '../../../src/server/resp/reply-writer.ts'
@@ -28,7 +28,7 @@ test('writes any mix of small and large replies in order, at once, and as large 
     isValue: fc.boolean(),
   })
   await fc.assert(
-    fc.asyncProperty(fc.array(outgoing, { minLength: 1, maxLength: 6 }), async (replies) => {
+    fc.property(fc.array(outgoing, { minLength: 1, maxLength: 6 }), async (replies) => {
       const writes = await writesOf(replies)
       const expected = Buffer.concat(replies.map(({ reply, isValue }) => (isValue ? encodeReply(reply, 2) : reply)))
       expect(writes).toHaveLength(1)

@@ -3,7 +3,7 @@
 //
 // The clocks move only between the waves, and one node's is ahead, so the wall time cannot tell two runs apart.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
 import { DEFAULT_TIMINGS } from '../../../src/server/node/options.ts'
@@ -115,7 +115,7 @@ async function compare(database: keyof typeof DATABASES, from: 'one' | 'many', c
     isRepeated: fc.boolean(),
     thenMs: fc.constantFrom(0, 10_000),
   })
-  const property = fc.asyncProperty(fc.array(wave, { minLength: 2, maxLength: 3 }), async (waves) => {
+  const property = fc.property(fc.array(wave, { minLength: 2, maxLength: 3 }), async (waves) => {
     cases++
     const together = `together-${cases}-`
     const alone = `alone-${cases}-`

@@ -29,7 +29,9 @@ async function serve(node: TestNode, { slowMs = 0, hasTokens = true } = {}) {
     ...{ node, admission, access, hosts: ['127.0.0.1'], port: 0, logger: recordingLogger() },
     ...{ counters: new RedisCounters(), databases: [], isMultiLoose: false, tls: null },
   })
-  onTestFinished(async () => void (await Promise.all([http.close(0), resp.close(0)])))
+  onTestFinished(async () => {
+    await Promise.all([http.close(0), resp.close(0)])
+  })
   const ask = async (name: Name, method: string, path: string, body?: unknown, headers = {}) => {
     const response = await fetch(`${http.address}/v1/${path}`, {
       method,

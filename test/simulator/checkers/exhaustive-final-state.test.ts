@@ -1,7 +1,7 @@
 // Compares the final-read checker with a direct definition on thousands of small causal graphs. Every acknowledged
 // value must be returned or superseded, and no value may be returned that an acknowledged write had seen.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { expirySlackMs } from '../../../src/simulator/checkers/causality/expiry.ts'
 import { checkFinalRead } from '../../../src/simulator/checkers/final-state.ts'
@@ -55,7 +55,7 @@ test('the final-read checker agrees with the definition', { timeout: 120_000 }, 
   const counts = new Map<string, number>()
   let [graphs, good] = [0, 0]
   await fc.assert(
-    fc.asyncProperty(graph, async ({ writes, knows, honest, careless }) => {
+    fc.property(graph, async ({ writes, knows, honest, careless }) => {
       const scene = await Scene.open({ nodes: 1 })
       await scene.world.cluster.time.runFor(END_MS)
       const reported: StagedWrite[] = []

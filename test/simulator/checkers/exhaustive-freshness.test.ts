@@ -1,7 +1,7 @@
 // Compares the freshness checker with a brute-force reference on thousands of small histories. They include overlapping
 // operations, unknown outcomes, deletes, TTLs, and both correct and stale reads.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { expirySlackMs } from '../../../src/simulator/checkers/causality/expiry.ts'
 import { checkFreshness, joinStrictWrite } from '../../../src/simulator/checkers/causality/freshness.ts'
@@ -168,26 +168,23 @@ const HISTORIES = 4000
 test('the freshness checker agrees with the brute-force reference', { timeout: 120_000 }, async () => {
   let [judged, good, stale, risen] = [0, 0, 0, 0]
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(fc.oneof(writeStep, readStep), { minLength: 4, maxLength: 8, size: 'max' }),
-      async (steps) => {
-        let isJudged = false
-        let isGood = true
-        const play = new Play(await Scene.open({ nodes: 1 }), (observed, fast, slow) => {
-          const isStrict = observed.outcome.receipt.guarantee === 'strict'
-          expect(fast).toEqual(isStrict ? slow : { missing: [], risen: [] })
-          if (!isStrict || observed.strictAtStart.isEmpty) return
-          isJudged = true
-          isGood &&= slow.missing.length + slow.risen.length === 0
-          if (slow.missing.length > 0) stale++
-          if (slow.risen.length > 0) risen++
-        })
-        play.run(steps)
-        if (!isJudged) return
-        judged++
-        if (isGood) good++
-      },
-    ),
+    fc.property(fc.array(fc.oneof(writeStep, readStep), { minLength: 4, maxLength: 8, size: 'max' }), async (steps) => {
+      let isJudged = false
+      let isGood = true
+      const play = new Play(await Scene.open({ nodes: 1 }), (observed, fast, slow) => {
+        const isStrict = observed.outcome.receipt.guarantee === 'strict'
+        expect(fast).toEqual(isStrict ? slow : { missing: [], risen: [] })
+        if (!isStrict || observed.strictAtStart.isEmpty) return
+        isJudged = true
+        isGood &&= slow.missing.length + slow.risen.length === 0
+        if (slow.missing.length > 0) stale++
+        if (slow.risen.length > 0) risen++
+      })
+      play.run(steps)
+      if (!isJudged) return
+      judged++
+      if (isGood) good++
+    }),
     { numRuns: HISTORIES },
   )
   // Agreement means little unless the checked histories include many valid and many invalid ones.

@@ -1,6 +1,6 @@
 // The linearizability checker on histories that are known to be good or bad, and on random ones against brute force.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   type Call,
@@ -118,10 +118,10 @@ function hasOrder(left: readonly Operation[], value: number | null): boolean {
   })
 }
 
-test('agrees with brute force on random histories', () => {
+test('agrees with brute force on random histories', async () => {
   const shape = fc.tuple(fc.nat(10), fc.nat(5), fc.constantFrom('put', 'unknown', 'get', 'get'), fc.nat(3))
   const verdicts = new Set<boolean>()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(shape, { maxLength: 7 }), (shapes) => {
       const history = shapes.map(([start, length, kind, value]) => {
         if (kind === 'get') return get(start, start + length, value || null)

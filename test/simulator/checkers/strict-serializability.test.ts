@@ -1,7 +1,7 @@
 // The checker of strict serializability on histories that are known to be good or bad, and on random ones against brute
 // force.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Expiry } from '../../../scripts/simulator/checkers/atomic/linearizability.ts'
 import {
@@ -118,7 +118,7 @@ function hasOrder(left: readonly Transaction[], values: Readonly<Record<string, 
   })
 }
 
-test('agrees with brute force on random histories', () => {
+test('agrees with brute force on random histories', async () => {
   const part = fc
     .tuple(fc.boolean(), fc.constantFrom('a', 'b'), fc.nat(2))
     .map(([isWrite, key, value]) => (isWrite ? put(key, value || 1) : get(key, value || null)))
@@ -131,7 +131,7 @@ test('agrees with brute force on random histories', () => {
     )
     .map(([start, length, known, parts]) => known?.(start, start + length, ...parts) ?? unknown(start, ...parts))
   const verdicts = new Set<boolean>()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(transaction, { maxLength: 6 }), (history) => {
       verdicts.add(hasOrder(history, {}))
       expect(whyNotSerializable(history) === null).toBe(hasOrder(history, {}))

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { processIo } from '../../../src/tools/cli/terminal/command-io.ts'
 import { JsonResult } from '../../../src/tools/cli/terminal/json-result.ts'
@@ -263,7 +263,7 @@ describe('messages', () => {
       fc.constantFrom('', '"', "'", ',', '\\', '\n', '{', ']'),
     )
     await fc.assert(
-      fc.asyncProperty(corruption, async ([at, removed, inserted]) => {
+      fc.property(corruption, async ([at, removed, inserted]) => {
         const path = file(json.slice(0, at) + inserted + json.slice(at + removed))
         const { stdout, stderr } = await runCli(['config', '--json', '--config', path])
         expectNoSecret(stdout + stderr)

@@ -1,7 +1,7 @@
 // The precedence of sources, the validation of values, and that all errors are reported together.
 
 import { describe, expect, it } from 'vitest'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describeConfig } from '../../../src/support/config/describe.ts'
 import { MASK } from '../../../src/support/config/messages.ts'
 import { resolveConfig, type Configuration } from '../../../src/support/config/resolve.ts'
@@ -159,8 +159,8 @@ describe('values', () => {
     })
   })
 
-  it('accepts as partitions exactly the powers of two up to 65536', () => {
-    fc.assert(
+  it('accepts as partitions exactly the powers of two up to 65536', async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.integer({ min: 0, max: 17 }).map((e) => 2 ** e),

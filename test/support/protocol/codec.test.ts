@@ -1,5 +1,5 @@
 import { whole } from '../../../src/core/bytes.ts'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { describe, expect, test } from 'vitest'
 import { QuorateError } from '../../../src/errors.ts'
@@ -50,8 +50,8 @@ const writeFrame: Frame = {
 }
 
 describe('frames', () => {
-  test('survive a round trip', () => {
-    fc.assert(
+  test('survive a round trip', async () => {
+    await fc.assert(
       fc.property(frame, (original) => {
         expect(plain(decodeFrame(encodeFrame(original)))).toEqual(plain(original))
         expect(frameTypeOf(encodeFrame(original))).toBe(original.type)
@@ -72,8 +72,8 @@ describe('frames', () => {
 })
 
 describe('hostile bytes', () => {
-  test('random bytes cause at most a protocol error', () => {
-    fc.assert(
+  test('random bytes cause at most a protocol error', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         tryDecode(bytes)
       }),
@@ -81,8 +81,8 @@ describe('hostile bytes', () => {
     )
   })
 
-  test('random MessagePack is a protocol error', () => {
-    fc.assert(
+  test('random MessagePack is a protocol error', async () => {
+    await fc.assert(
       fc.property(fc.anything({ withDate: true, withMap: true, withSet: true }), (value) => {
         expect(tryDecode(packr.pack([value]))).toBeNull()
       }),
@@ -90,8 +90,8 @@ describe('hostile bytes', () => {
     )
   })
 
-  test('every truncation of a frame is a protocol error', () => {
-    fc.assert(
+  test('every truncation of a frame is a protocol error', async () => {
+    await fc.assert(
       fc.property(frame, (original) => {
         const bytes = encodeFrame(original)
         for (let length = 0; length < bytes.length; length++) expect(tryDecode(bytes.subarray(0, length))).toBeNull()
@@ -100,8 +100,8 @@ describe('hostile bytes', () => {
     )
   })
 
-  test('every flipped byte gives a frame or a protocol error, nothing else', () => {
-    fc.assert(
+  test('every flipped byte gives a frame or a protocol error, nothing else', async () => {
+    await fc.assert(
       fc.property(frame, fc.integer({ min: 1, max: 255 }), (original, mask) => {
         const bytes = Uint8Array.from(encodeFrame(original))
         for (let at = 0; at < bytes.length; at++) {

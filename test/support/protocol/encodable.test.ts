@@ -1,7 +1,7 @@
 // The decoder accepts whatever the encoder accepts, for every field that a client may choose. A receiver closes the link
 // on a frame that it rejects, so one invalid request would otherwise fail all the others.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { GET } from '../../../src/extensions/key-commands/model/steps.ts'
 import { Split, whole } from '../../../src/core/bytes.ts'
@@ -122,10 +122,10 @@ function encoded(odd: Frame): Buffer | null {
 const labelOf = (one: Frame): string =>
   one.type === 'request' ? `request ${one.request.type}` : one.type === 'reply' ? `reply ${one.reply.type}` : one.type
 
-test('whatever a client chooses, a frame that encodes also decodes to the same frame', () => {
+test('whatever a client chooses, a frame that encodes also decodes to the same frame', async () => {
   const accepted = new Set<string>()
   const refused = new Set<string>()
-  fc.assert(
+  await fc.assert(
     fc.property(oddFrame, (odd) => {
       const bytes = encoded(odd)
       ;(bytes === null ? refused : accepted).add(labelOf(odd))

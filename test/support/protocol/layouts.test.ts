@@ -1,6 +1,6 @@
 // The generator of frames feeds the codec's property tests and the fuzzer, so a field that it leaves out is never tested.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { arbitraryOf, FRAME_SHAPES } from '../../../scripts/fuzz/arbitrary-frames.ts'
 import { decodeFrame, encodeFrame, MESSAGES } from '../../../src/server/node/peer-protocol.ts'
@@ -39,8 +39,11 @@ function present(value: unknown, path: string): string[] {
   )
 }
 
-test('every field of every message is generated, and arrives', () => {
-  const frames = FRAME_SHAPES.flatMap((shape) => fc.sample(arbitraryOf(shape), { numRuns: 60, seed: 1 })) as Frame[]
+test('every field of every message is generated, and arrives', async () => {
+  const samples = await Array.fromAsync(FRAME_SHAPES, (shape) =>
+    fc.sample(arbitraryOf(shape), { numRuns: 60, seed: 1 }),
+  )
+  const frames = samples.flat() as Frame[]
   const arrived = new Set(frames.flatMap((frame) => present(decodeFrame(encodeFrame(frame)), '')))
   const expected = Object.entries(MESSAGES).flatMap(([type, { code: _code, ...directions }]) =>
     Object.entries(directions).flatMap(([direction, layout]) =>

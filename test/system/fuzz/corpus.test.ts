@@ -30,7 +30,7 @@ for (const [target, harnesses] of Object.entries(TARGETS)) {
     })
 
     it.for(harnesses)('the grammar of $name generates inputs that its decoder accepts', async (harness) => {
-      const outcomes = await Array.fromAsync(honest(harness.grammar), (bytes) => judge(harness, bytes, Infinity))
+      const outcomes = await Array.fromAsync(await honest(harness.grammar), (bytes) => judge(harness, bytes, Infinity))
       expect(outcomes.filter(({ accepted }) => accepted).length).toBeGreaterThan(0)
     })
 

@@ -2,7 +2,7 @@
 // real formats.
 
 import { describe, expect, it, vi } from 'vitest'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Harness, harness, assertProperty } from '../../../scripts/fuzz/harness.ts'
 import { keyStateGrammar } from '../../../scripts/fuzz/harnesses/core-drafts.ts'
 import { fuzz, judge, type Tally } from '../../../scripts/fuzz/engine.ts'
@@ -151,9 +151,9 @@ it('the first harness gets its share of executions regardless of weights', async
   expect(countAt('other', kinds)).toBeGreaterThan(0)
 })
 
-it('without malformations, the key state grammar matches the production encoder', () => {
+it('without malformations, the key state grammar matches the production encoder', async () => {
   let same = 0
-  for (const draft of fc.sample(keyStateGrammar, { numRuns: 300, seed: 1 })) {
+  for (const draft of await fc.sample(keyStateGrammar, { numRuns: 300, seed: 1 })) {
     const { bytes } = InputBuilder.render(draft, [])
     try {
       if (encodeKeyState(decodeKeyState(bytes)).equals(bytes)) same++

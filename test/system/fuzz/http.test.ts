@@ -5,7 +5,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { testSeed } from '../../../scripts/ci/seed.ts'
 import { judgeAnswers } from '../../../scripts/fuzz/http/answers.ts'
 import { WatchedNode } from '../../../scripts/fuzz/http/node.ts'
@@ -65,7 +65,8 @@ it(
         const codes = new Set<string>()
         let isPast = false
         for (let seed = 0; seed < 500 && !isPast; seed++) {
-          const pieces = fc.sample(conversations, { numRuns: 1, seed, unbiased: true }).map(({ bytes }) => bytes)
+          const sample = await fc.sample(conversations, { numRuns: 1, seed, plugins: [fc.unbiased()] })
+          const pieces = sample.map(({ bytes }) => bytes)
           const received = (await conversation(node.port, pieces)).received.toString()
           for (const code of received.match(/(?<="code":")[\w-]+/g) ?? []) codes.add(code)
           isPast = /HTTP\/1\.1 [23]\d\d /.test(received) || !codes.isDisjointFrom(PAST_VALIDATION)

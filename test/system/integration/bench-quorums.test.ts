@@ -58,7 +58,9 @@ if (IS_RELEASE)
     async () => {
       await ask('PUT', '/v1/kv/notes/mine', { kept: true })
       await ask('PUT', '/v1/dev/links', { delayMs: 400 })
-      onTestFinished(async () => void (await ask('PUT', '/v1/dev/links', {})))
+      onTestFinished(async () => {
+        await ask('PUT', '/v1/dev/links', {})
+      })
       const ran = await bench('--json', '--bucket', 'notes')
       expect(ran.status, ran.stderr).toBe(0)
       const pairs = pairsIn(ran)

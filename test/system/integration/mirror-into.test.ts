@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { MAIN, WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
 import { type BucketChanges, createClient } from '../../../src/clients/client/index.ts'
@@ -234,38 +234,34 @@ test.for(['siblings', 'lww', 'atomic'] as const)('the target equals a model afte
     flags: fc.constantFrom<string[]>([], [], ['--prune'], ['--prune', '--from-start']),
   })
   const sharding = fc.constantFrom(['0/1'], ['0/2', '1/2'])
-  const property = fc.asyncProperty(
-    fc.array(round, { minLength: 2, maxLength: 3 }),
-    sharding,
-    async (rounds, shards) => {
-      const { source, target, catchUp } = await move([], { conflict })
-      // The target's own TTL must not apply to the copies.
-      await db.createBucket(target, { ttl: '1d' })
-      const model = new Map<string, string[]>()
-      for (const { writes, flags } of rounds) {
-        for (const { type, key, text, ttl } of writes) {
-          if (type === 'delete') {
-            await db.bucket(source).delete(key)
-            model.delete(key)
-            continue
-          }
-          const isSibling = type === 'add' && conflict === 'siblings'
-          const context = conflict === 'siblings' && !isSibling && { 'quorate-context': 'latest' }
-          await put(source, key, text, { 'quorate-ttl': ttl, 'quorate-meta-type': type, ...context })
-          model.set(key, [...(isSibling ? (model.get(key) ?? []) : []), text].sort())
+  const property = fc.property(fc.array(round, { minLength: 2, maxLength: 3 }), sharding, async (rounds, shards) => {
+    const { source, target, catchUp } = await move([], { conflict })
+    // The target's own TTL must not apply to the copies.
+    await db.createBucket(target, { ttl: '1d' })
+    const model = new Map<string, string[]>()
+    for (const { writes, flags } of rounds) {
+      for (const { type, key, text, ttl } of writes) {
+        if (type === 'delete') {
+          await db.bucket(source).delete(key)
+          model.delete(key)
+          continue
         }
-        const prunes = flags.length > 0
-        if (prunes && (await keysOf(target)).length > 0) await put(target, 'stray key')
-        await Promise.all(shards.map((shard) => catchUp('--shard', shard, ...flags)))
-        for (const bucket of [source, target]) expect(await keysOf(bucket)).toEqual([...model.keys()].sort())
-        for (const [key, texts] of model) {
-          expect(await storedTexts(url, target, key)).toEqual(texts)
-          expect(await storedValues(url, target, key)).toEqual(
-            expect.arrayContaining(await storedValues(url, source, key)),
-          )
-        }
+        const isSibling = type === 'add' && conflict === 'siblings'
+        const context = conflict === 'siblings' && !isSibling && { 'quorate-context': 'latest' }
+        await put(source, key, text, { 'quorate-ttl': ttl, 'quorate-meta-type': type, ...context })
+        model.set(key, [...(isSibling ? (model.get(key) ?? []) : []), text].sort())
       }
-    },
-  )
+      const prunes = flags.length > 0
+      if (prunes && (await keysOf(target)).length > 0) await put(target, 'stray key')
+      await Promise.all(shards.map((shard) => catchUp('--shard', shard, ...flags)))
+      for (const bucket of [source, target]) expect(await keysOf(bucket)).toEqual([...model.keys()].sort())
+      for (const [key, texts] of model) {
+        expect(await storedTexts(url, target, key)).toEqual(texts)
+        expect(await storedValues(url, target, key)).toEqual(
+          expect.arrayContaining(await storedValues(url, source, key)),
+        )
+      }
+    }
+  })
   await fc.assert(property, { numRuns: 6 })
 })

@@ -109,7 +109,9 @@ describe.for(TOO_OLD)('a cluster of $version', { timeout: 5 * WITHIN_MS }, ({ co
       // A node that may form a cluster alone first listens for its seeds, except with `--dev`.
       const { plan } = await cluster.guest()
       const founder = new NodeProcess({ ...plan, args: plan.args.filter((arg) => arg !== '--dev') })
-      onTestFinished(async () => void (await founder.kill()))
+      onTestFinished(async () => {
+        await founder.kill()
+      })
       expect(await refusedStart(founder, MAIN, '--expect', '1')).toContain(ADVICE)
       for (const main of [latest.main, MAIN]) {
         for (const node of cluster.nodes) {

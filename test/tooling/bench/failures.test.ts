@@ -46,7 +46,9 @@ test('each row gets the whole load in each state, and a fault and its failed cal
   const subject = (row: string, isAvailable: boolean): Subject => {
     const store = { get: () => Promise.resolve(VALUE), set: () => Promise.resolve() }
     const refuse = (): Promise<never> => Promise.reject(new Error('no leader'))
-    const end = (): Promise<void> => Promise.resolve(void faults--)
+    const end = async (): Promise<void> => {
+      faults--
+    }
     const fail = (): Promise<Fault> => {
       expect(++faults).toBe(1)
       return Promise.resolve({ store: isAvailable ? store : { get: refuse, set: refuse }, end })

@@ -2,15 +2,17 @@
 
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { PROJECT } from '../../../scripts/check/process.ts'
 import { parseSource, report } from '../../../scripts/check/source.ts'
 import { chanceViolations } from '../../../scripts/ci/chance.ts'
 import { testSeed } from '../../../scripts/ci/seed.ts'
+import { runDetailsOf } from '../../run-details.ts'
 
-test('fast-check follows the seed of the run', () => {
-  expect(fc.check(fc.property(fc.nat(), () => true)).seed).toBe(testSeed())
+test('fast-check follows the seed of the run', async () => {
+  const { seed } = await runDetailsOf(fc.property(fc.nat(), () => true))
+  expect(seed).toBe(testSeed())
 })
 
 test('the seed is fixed without the variable, and a fresh one is drawn only once', () => {

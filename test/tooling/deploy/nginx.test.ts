@@ -67,7 +67,9 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     const exited = once(nginx, 'exit')
     await until('nginx listens', () => existsSync(join(own, 'nginx.pid')) || nginx.exitCode !== null, WITHIN_MS)
     expect(nginx.exitCode).toBeNull()
-    const stop = async (): Promise<void> => void (nginx.kill('SIGTERM') && (await exited))
+    const stop = async (): Promise<void> => {
+      if (nginx.kill('SIGTERM')) await exited
+    }
     const logs = (): string =>
       globSync(join(own, '*.log'))
         .map((file) => readFileSync(file, 'utf8'))
@@ -187,7 +189,10 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     ['GET', 2],
   ] as const)('after a node has received a %s but not answered, the attempts end at %i', async ([method, times]) => {
     let received = 0
-    await using dying = createServer(pair, ({ socket }) => void (++received && socket.destroy()))
+    await using dying = createServer(pair, ({ socket }) => {
+      received++
+      socket.destroy()
+    })
     await once(dying.listen(0, '127.0.0.1'), 'listening')
     const { port } = dying.address() as AddressInfo
     await using other = await startProxy(cluster.nodes.map(() => ({ port, sparePort: port })))

@@ -1,15 +1,15 @@
 // The planner's cost of a request in clusters of different sizes.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { growthFactor, growthOf } from '../../../src/tools/capacity/growth.ts'
 import { MEASURED, MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts'
 import { NODES_MAX, planFor } from '../../../src/tools/capacity/plan.ts'
 import { QUESTION } from './example.ts'
 
-it('the curve rises from the cost on three nodes, through that of the larger cluster, towards the unshared cost', () => {
+it('the curve rises from the cost on three nodes, through that of the larger cluster, towards the unshared cost', async () => {
   const cost = fc.integer({ min: 1, max: 2000 })
-  fc.assert(
+  await fc.assert(
     fc.property(cost, cost, cost, fc.integer({ min: 1, max: NODES_MAX }), (base, larger, unshared, nodes) => {
       const growth = growthOf(base, { nodes: 12, cost: larger }, unshared)
       const costOn = (size: number): number => base * growthFactor(growth, size)

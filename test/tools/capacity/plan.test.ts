@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { MEASURED } from '../../../src/tools/capacity/measured.ts'
 import { type CapacityPlan, planFor, type CapacityQuery, type Resource } from '../../../src/tools/capacity/plan.ts'
@@ -137,8 +137,8 @@ describe('properties', () => {
     return answer.type === 'plan' ? answer.plan.fleet.nodes : Infinity
   }
 
-  it('the recommended cluster passes the check, and no smaller one does', () => {
-    fc.assert(
+  it('the recommended cluster passes the check, and no smaller one does', async () => {
+    await fc.assert(
       fc.property(questions, (query) => {
         const answer = planFor(query)
         if (answer.type !== 'plan') return
@@ -158,7 +158,7 @@ describe('properties', () => {
     )
   })
 
-  it('higher requirements never need fewer nodes', () => {
+  it('higher requirements never need fewer nodes', async () => {
     const more: ((query: CapacityQuery) => CapacityQuery)[] = [
       (query) => ({ ...query, months: query.months + 6 }),
       (query) => ({ ...query, awaySeconds: query.awaySeconds * 10 }),
@@ -173,7 +173,7 @@ describe('properties', () => {
         },
       ),
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(questions, fc.constantFrom(...more), (query, change) => {
         expect(nodesFor(change(query))).toBeGreaterThanOrEqual(nodesFor(query))
       }),
@@ -183,8 +183,8 @@ describe('properties', () => {
 
   // The number of copies is held fixed. With more copies, more reads find the value on their coordinator, so a cluster
   // that is limited by its network can be smaller.
-  it('tolerating one more failed node never needs fewer nodes for the same number of copies', () => {
-    fc.assert(
+  it('tolerating one more failed node never needs fewer nodes for the same number of copies', async () => {
+    await fc.assert(
       fc.property(questions, fc.constantFrom(3, 5), (question, copies) => {
         const query = { ...question, copies }
         const safety = { ...query.safety, loseNodes: query.safety.loseNodes + 1 }

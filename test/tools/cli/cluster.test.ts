@@ -105,7 +105,9 @@ describe('--wait', { timeout: 60_000 }, () => {
       }
     const a: FakeNode = await fakeNode(answerOf('a'))
     const b: FakeNode = await fakeNode(answerOf('b'))
-    onTestFinished(async () => void (await Promise.all([a.close(), b.close()])))
+    onTestFinished(async () => {
+      await Promise.all([a.close(), b.close()])
+    })
     return { a, b }
   }
 

@@ -36,7 +36,9 @@ test('logs its start, its recovery, that it serves, why it stops, and that it st
 test('a node exits if its parent disconnected while it was still loading', async () => {
   const args = ['--name', 'n', '--port', '0', '--peer-port', '0', '--memory']
   const node = new ChildNode({ name: 'n', args, logFile: devNull }, withoutSettings(), null)
-  onTestFinished(async () => void (await node.kill()))
+  onTestFinished(async () => {
+    await node.kill()
+  })
   node.child.disconnect()
   expect(await node.exited).toEqual({ code: 0, signal: null })
 })

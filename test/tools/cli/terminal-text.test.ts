@@ -1,7 +1,7 @@
 // Text from users and nodes reaches a terminal escaped, in every command; programs that read a pipe get it unchanged.
 
 import { PassThrough } from 'node:stream'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, expect, test } from 'vitest'
 import { startProgress } from '../../../src/tools/cli/terminal/progress.ts'
 import { encodeHeader } from '../../../src/clients/client/transport/http.ts'
@@ -161,8 +161,8 @@ test('a pipe gets keys unchanged, and none that would be read as two', async () 
   )
 })
 
-test('any key can be recovered from how it is shown, and ordinary text is left alone', () => {
-  fc.assert(
+test('any key can be recovered from how it is shown, and ordinary text is left alone', async () => {
+  await fc.assert(
     fc.property(
       fc.string({
         unit: fc.oneof(

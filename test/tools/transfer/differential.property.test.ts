@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { runCli } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
@@ -64,7 +64,7 @@ async function succeed(url: string, ...words: string[]): Promise<void> {
 }
 
 test.each(OPTIONS)('both kinds of backup restore alike with %s', { timeout: 300_000 }, async (options) => {
-  const property = fc.asyncProperty(fc.tuple(history, history, history), fc.boolean(), async (histories, hasPrefix) => {
+  const property = fc.property(fc.tuple(history, history, history), fc.boolean(), async (histories, hasPrefix) => {
     await using nodes = new AsyncDisposableStack()
     const start = async () => (await servedNode((stop) => nodes.defer(stop))).url
     const folder = scratchDirectory()

@@ -4,7 +4,7 @@ import { copyFileSync, linkSync, readdirSync, readFileSync, rmSync, symlinkSync,
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { compareHash64 } from '../../../src/core/hash64.ts'
 import { keyHash } from '../../../src/core/ring/key-hash.ts'
@@ -147,7 +147,7 @@ describe('a differential backup', { timeout: 60_000 }, () => {
     const states = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), minLength: 10, maxLength: 10 })
     const size = fc.integer({ min: 1, max: 4 })
     const cases = fc.tuple(states('a', 'a', '.'), states('a', 'b', '.', '!'), size, size, fc.nat(8))
-    const property = fc.asyncProperty(cases, async ([before, after, firstSize, secondSize, failsAt]) => {
+    const property = fc.property(cases, async ([before, after, firstSize, secondSize, failsAt]) => {
       held = before
       await cli('backup @full')
       held = after

@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, expect, test } from 'vitest'
 import { createHttpServer } from '../../../src/server/http/server.ts'
 import { lineOf } from '../../../src/support/export-record.ts'
@@ -76,7 +76,7 @@ test.for(MODES)(
   { timeout: 180_000 },
   async ([conflict, flags, value]) => {
     const file = join(scratchDirectory(), 'keys.jsonl')
-    const property = fc.asyncProperty(fc.array(value, { minLength: 130, maxLength: 200 }), async (values) => {
+    const property = fc.property(fc.array(value, { minLength: 130, maxLength: 200 }), async (values) => {
       const bucket = `b${buckets++}`
       await configure(url, bucket, { conflict })
       writeFileSync(file, values.map((fields, i) => `${JSON.stringify({ key: `"é${i}`, ...fields })}\n`).join(''))

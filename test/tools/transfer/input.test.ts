@@ -2,7 +2,7 @@
 // that names the cause, and a bad line costs only itself.
 
 import { gzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { type InputOptions, readRecords } from '../../../src/tools/transfer/input/read-records.ts'
 import { SeenKeys } from '../../../src/tools/transfer/input/seen-keys.ts'
@@ -130,7 +130,7 @@ describe('JSON', () => {
   test('the items are the same wherever the chunks end, as an array, indented, and as lines', async () => {
     const values = fc.array(fc.jsonValue(), { maxLength: 8 })
     await fc.assert(
-      fc.asyncProperty(values, fc.integer({ min: 1, max: 40 }), async (all, chunkBytes) => {
+      fc.property(values, fc.integer({ min: 1, max: 40 }), async (all, chunkBytes) => {
         const items = all.map((value, id) => ({ id, value }))
         const wanted = items.map((item) => JSON.stringify(item))
         const normal = async (text: string, options: Options = {}): Promise<string[]> => {
@@ -305,7 +305,7 @@ describe('JSON', () => {
       values: fc.array(value, { minLength: 1 }),
     })
     await fc.assert(
-      fc.asyncProperty(record, async (one) => {
+      fc.property(record, async (one) => {
         expect((await read(lineOf(one))).records).toEqual([one])
       }),
     )

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, expect, test } from 'vitest'
 import { createHttpServer } from '../../../src/server/http/server.ts'
 import { nameOfKey } from '../../../src/support/binary-keys.ts'
@@ -164,7 +164,7 @@ test.each(MODES)(
     const file = join(folder, 'backup')
     const check = join(folder, 'check')
     let runs = 0
-    const property = fc.asyncProperty(
+    const property = fc.property(
       cases(mode, contents),
       async ({ stem, rows, hasPrefix, into, policy, concurrency }) => {
         const saved = new Map<string, Value[]>()

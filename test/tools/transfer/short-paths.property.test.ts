@@ -1,6 +1,6 @@
 // The short paths for ordinary lines give the same items, records and errors as the plain ones.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteWindow } from '../../../src/tools/transfer/input/byte-window.ts'
 import type { Item } from '../../../src/tools/transfer/input/item.ts'
@@ -48,11 +48,11 @@ function outcomeOf(convert: () => unknown): unknown {
   }
 }
 
-test('an item gives the same record or error on both paths', () => {
+test('an item gives the same record or error on both paths', async () => {
   const origin = mostly<Partial<Item>>(fc.constant({}), { isRow: true }, { key: 'name' })
   const rules = mostly<ReturnType<typeof ruleOfFields>>(fc.constant(null), ruleOfFields(['key']))
   let short = 0
-  fc.assert(
+  await fc.assert(
     fc.property(object, origin, rules, (json, more, rule) => {
       const item: Item = { type: 'item', line: 1, bytes: Buffer.from(json), value: JSON.parse(json), ...more }
       if (outcomeOf(() => ordinaryRecord(item, rule)) !== null) short++
@@ -90,7 +90,7 @@ test('whole lines give the same items as lines that arrive byte by byte', async 
   )
   const counts = { whole: 0, bytewise: 0 }
   await fc.assert(
-    fc.asyncProperty(fc.array(line), fc.integer({ min: 10, max: 300 }), async (lines, chunkBytes) => {
+    fc.property(fc.array(line), fc.integer({ min: 10, max: 300 }), async (lines, chunkBytes) => {
       const bytes = Buffer.from(lines.flat().join(''), 'latin1')
       const [items, whole] = await itemsOf(bytes, chunkBytes)
       const [expected, bytewise] = await itemsOf(bytes, 1)

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { request } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '../../../src/server/service/limits.ts'
@@ -67,7 +67,7 @@ async function expectSameAsLive(url: string, keys: number): Promise<void> {
 test('any key, value and metadata come from the snapshot', WITHIN, async () => {
   const { url, node } = await servedNode()
   await node.putBucket('b', { conflict: 'atomic' })
-  const samples = fc.sample(records, 300)
+  const samples = await fc.sample(records, { numRuns: 300 })
   for (const { key, body, meta, headers } of samples) {
     const metaHeaders = Object.fromEntries(meta.map(([name, value]) => [`quorate-meta-${name}`, value]))
     await put(url, ['b', key], body, { ...headers, ...metaHeaders })

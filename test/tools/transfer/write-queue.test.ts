@@ -1,6 +1,6 @@
 // The batches of an import or a restore: who gets them, in which order, and how far the writer reads ahead.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   type Batch,
@@ -45,9 +45,9 @@ test('the writer does not read ahead if any member will do', () => {
   expect(restore(1, 100).held).toBeLessThanOrEqual(2 * CONCURRENCY)
 })
 
-test("a key's records go one at a time and in order, while the ring changes", () => {
+test("a key's records go one at a time and in order, while the ring changes", async () => {
   const step = fc.tuple(fc.constantFrom('add', 'add', 'add', 'take', 'take', 'release', 'ring', 'clear'), fc.nat(7))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 9 }), fc.array(step, { size: 'medium' }), (concurrency, steps) => {
       let members = 0
       const nameOf = (key: string): string | null => (members === 0 ? null : String(Number(key) % members))

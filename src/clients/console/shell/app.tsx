@@ -46,7 +46,9 @@ export function App({ identity }: { identity: Identity }) {
   const title = `${route.member ?? titles.get(route.screen) ?? 'Console'} · ${health} · Quorate`
   useEffect(() => void (document.title = title), [title])
   // The link to a member may be far down a page.
-  useEffect(() => void (route.member && scrollTo(0, 0)), [route.member])
+  useEffect(() => {
+    if (route.member) scrollTo(0, 0)
+  }, [route.member])
   return (
     <>
       <Button class="skip" onClick={() => main.current?.focus()}>

@@ -64,10 +64,7 @@ type CFunction = (...numbers: number[]) => number
 type CApi = Readonly<Record<(typeof FUNCTIONS)[number], CFunction>>
 
 /** Emscripten's module, which exports each C function with a leading underscore. */
-interface Wasm extends Readonly<Record<`_${string}`, CFunction>> {
-  readonly HEAPU8: Uint8Array
-  addFunction(callback: CFunction, signature: string): number
-}
+type Wasm = LuaApi['module'] & Readonly<Record<`_${string}`, CFunction>>
 
 export class LuaVm {
   isOutOfMemory = false
@@ -83,7 +80,7 @@ export class LuaVm {
   #heap: Buffer = Buffer.alloc(0)
 
   static async load(): Promise<LuaVm> {
-    const { default: library } = await import('wasmoon-lua5.1')
+    const library = await import('wasmoon-lua5.1')
     return new LuaVm(await library.LuaApi.initialize())
   }
 
@@ -158,7 +155,7 @@ export class LuaVm {
 
   /** A view of the WebAssembly memory. Growing the memory detaches the old view, which then has length 0. */
   get #memory(): Buffer {
-    if (this.#heap.length === 0) this.#heap = Buffer.from(this.#wasm.HEAPU8.buffer)
+    if (this.#heap.length === 0) this.#heap = Buffer.from(this.#wasm.HEAPU32.buffer)
     return this.#heap
   }
 

@@ -83,7 +83,7 @@ export function register(command: Command, io: CommandIo): void {
         await runNode(node, own, io, outputs, stopRequests(io, withParent || orders !== null), orders ? report : null)
       } finally {
         await Promise.all([outputs.stdout.flush(FLUSH_MS), outputs.stderr.flush(FLUSH_MS)])
-        if (process.connected) process.disconnect()
+        if (process.connected) process.disconnect?.()
         requestForcedExit(() => node?.isWaitingForDisk() === true)
       }
     })

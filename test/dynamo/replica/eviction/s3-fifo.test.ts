@@ -1,6 +1,6 @@
 // The eviction policy over a real memtable: no key escapes it, and its own memory stays in proportion to the keys.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { keyHash } from '../../../../src/core/ring/key-hash.ts'
 import { S3Fifo } from '../../../../src/dynamo/replica/eviction/s3-fifo.ts'
@@ -43,10 +43,10 @@ function collidingKeys(): [string, string] {
   }
 }
 
-test('every key is evicted in the end, whatever was overwritten, used or removed, and keeps its LSN meanwhile', () => {
+test('every key is evicted in the end, whatever was overwritten, used or removed, and keeps its LSN meanwhile', async () => {
   const key = fc.constantFrom(...collidingKeys(), 'a', 'b', 'c', 'd')
   const step = fc.tuple(fc.constantFrom('put', 'put', 'use', 'remove', 'evict'), key, fc.nat(40))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300, size: 'max' }), (steps) => {
       const cache = new Cache()
       for (const [action, name, bytes] of steps) {

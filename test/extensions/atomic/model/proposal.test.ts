@@ -1,6 +1,6 @@
 // Registers, proposals, the window of results and the table of promises.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Promises } from '../../../../src/extensions/atomic/model/promises.ts'
 import {
@@ -74,9 +74,9 @@ test('a proposer finds its own proposal in the history, or learns that it cannot
   expect(found).toEqual([10, 10, 10, 'unknown'])
 })
 
-test('any bytes decode to a register or throw MalformedBytes', () => {
+test('any bytes decode to a register or throw MalformedBytes', async () => {
   const valid = encodeRegister(next(null, [add(1)]).register)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(valid.length - 1), fc.nat(255), fc.nat(valid.length), (at, byte, length) => {
       try {
         const register = decodeRegister(valid.with(at, byte).subarray(0, length))

@@ -1,6 +1,6 @@
 // A key forgets the results that a client has received, and still applies no write twice.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type Command, propose } from '../../../../src/extensions/atomic/model/proposal.ts'
 import { decodeRegister, encodeRegister, type Register } from '../../../../src/extensions/atomic/model/register.ts'
@@ -105,13 +105,13 @@ test('a result that a stored window has lost is not applied again', () => {
   expect(key.run([users('first', 100), numbered('c10', 1), numbered('c11', 1)])).toEqual(['too-old', 'too-old', 13])
 })
 
-test('no write applies twice, and one that its client still waits for is never refused', () => {
+test('no write applies twice, and one that its client still waits for is never refused', async () => {
   const action = fc.record({
     client: fc.nat(2),
     what: fc.constantFrom('begin', 'end', 'deliver', 'deliver'),
     pick: fc.nat(),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 80, size: 'max' }), (actions) => {
       const key = new Key()
       const writes: { client: number; number: number; command: Command; isOpen: boolean; sum?: number }[] = []

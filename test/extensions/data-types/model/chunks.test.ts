@@ -1,6 +1,6 @@
 // Sets and maps in shared chunks give the same bytes, JSON and errors as the plain way, and share what has not changed.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { MalformedBytes } from '../../../../src/core/bytes.ts'
 import { DotSet } from '../../../../src/core/causality/dot-set.ts'
@@ -72,14 +72,14 @@ const steps = fc.array(
 test.each([
   ['set', SET, plain.SET],
   ['map', MAP, plain.MAP],
-])('a %s equals the plain one after any history, and earlier states do not change', (kind, type, reference) => {
+])('a %s equals the plain one after any history, and earlier states do not change', async (kind, type, reference) => {
   const jsonOf = (value: number): string => (kind === 'set' ? '' : VALUES[value % VALUES.length]!)
   const expectSame = (state: Collection, model: plain.Collection): void => {
     expect(type.encode(state).toString('latin1')).toBe(reference.encode(model).toString('latin1'))
     expect(Buffer.concat(type.render(state)).toString()).toBe(reference.render(model))
     expect(sizeOf(state)).toEqual(plain.sizeOf(model))
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(0, 200, 300), steps, (size, script) => {
       const first = plain.change(reference.empty, putting(range(0, size), jsonOf(0)), by(2, 1), null)
       const history = [{ state: packed(type.decode(reference.encode(first)), type), model: first }]
@@ -128,7 +128,7 @@ test.each([
 describe('decoding beside a similar state', () => {
   const similar = packed(change(mapOf(200), putting([50, 150], '2'), by(7, 5), null))
 
-  test('accepts and refuses the same damaged bytes as the plain way', () => {
+  test('accepts and refuses the same damaged bytes as the plain way', async () => {
     const outcomeOf = (recode: () => Buffer): string => {
       try {
         return recode().toString('latin1')
@@ -139,7 +139,7 @@ describe('decoding beside a similar state', () => {
     }
     const { length } = MAP.encode(similar)
     const offsets = fc.oneof(fc.nat(50), fc.nat(length - 1))
-    fc.assert(
+    await fc.assert(
       fc.property(offsets, fc.option(fc.nat(255)), (offset, byte) => {
         const intact = MAP.encode(similar)
         const bytes = byte === null ? intact.subarray(0, offset) : intact.fill(byte, offset, offset + 1)

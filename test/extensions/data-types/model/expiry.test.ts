@@ -1,6 +1,6 @@
 // Expiry markers stand for expired versions: they sort alike, keep a state's removals, and are smaller.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../../src/core/causality/dot-set.ts'
 import { isExpiryMarker, writtenExpiryOf } from '../../../../src/core/causality/expiry-marker.ts'
@@ -26,28 +26,31 @@ const edits = fc.array(fc.record({ put: names, remove: names }), { maxLength: 4 
 test.each([
   ['set', SET],
   ['map', MAP],
-] as const)('an expired %s takes its additions and keeps its removals, as a version or a marker', (mode, type) => {
-  const edited = (from: Collection, actor: string, steps: { put: string[]; remove: string[] }[]): Collection =>
-    steps.reduce((state, { put, remove }, at) => {
-      const entries = put.map((name) => [name, mode === 'map' ? `"${actor}${at}"` : ''] as const)
-      return change(state, { put: entries, remove }, { dot: { actor, counter: at + 1 }, timestamp: at + 1 }, null)
-    }, from)
-  fc.assert(
-    fc.property(edits, edits, edits, (first, expiring, staying) => {
-      const base = edited(type.empty, A, first)
-      const [expired, live] = [edited(base, B, expiring), edited(base, C, staying)]
-      const versions = [versionOf(B, expired, EXPIRY_MS), versionOf(C, live, null)]
-      const after = stateOf(type, versions, AFTER_MS)
-      const marked = stateOf(type, withExpiryMarkers(VALUE_FORMATS, versions, mode, AFTER_MS), AFTER_MS)
-      expect(type.encode(marked)).toEqual(type.encode(after))
-      const isReplaced = (name: string) => mode === 'map' && expiring.some(({ put }) => put.includes(name))
-      const kept = [...live.elements].filter(
-        ([name, [entry]]) => entry!.dot.actor === C || (new Map(expired.elements).has(name) && !isReplaced(name)),
-      )
-      expect([...after.elements]).toEqual(kept)
-    }),
-  )
-})
+] as const)(
+  'an expired %s takes its additions and keeps its removals, as a version or a marker',
+  async (mode, type) => {
+    const edited = (from: Collection, actor: string, steps: { put: string[]; remove: string[] }[]): Collection =>
+      steps.reduce((state, { put, remove }, at) => {
+        const entries = put.map((name) => [name, mode === 'map' ? `"${actor}${at}"` : ''] as const)
+        return change(state, { put: entries, remove }, { dot: { actor, counter: at + 1 }, timestamp: at + 1 }, null)
+      }, from)
+    await fc.assert(
+      fc.property(edits, edits, edits, (first, expiring, staying) => {
+        const base = edited(type.empty, A, first)
+        const [expired, live] = [edited(base, B, expiring), edited(base, C, staying)]
+        const versions = [versionOf(B, expired, EXPIRY_MS), versionOf(C, live, null)]
+        const after = stateOf(type, versions, AFTER_MS)
+        const marked = stateOf(type, withExpiryMarkers(VALUE_FORMATS, versions, mode, AFTER_MS), AFTER_MS)
+        expect(type.encode(marked)).toEqual(type.encode(after))
+        const isReplaced = (name: string) => mode === 'map' && expiring.some(({ put }) => put.includes(name))
+        const kept = [...live.elements].filter(
+          ([name, [entry]]) => entry!.dot.actor === C || (new Map(expired.elements).has(name) && !isReplaced(name)),
+        )
+        expect([...after.elements]).toEqual(kept)
+      }),
+    )
+  },
+)
 
 test('a marker keeps the order and the expiry of a touched value through its encoding, and is never live', () => {
   const content = { contentType: 'text/plain', meta: [['owner', 'alice']] as const, bytes: Buffer.alloc(100) }

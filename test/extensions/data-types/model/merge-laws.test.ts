@@ -1,7 +1,7 @@
 // The merge laws, on states that three replicas reach by random edits and exchanges, and the values against a model that
 // keeps every operation.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { NONE_RETIRED } from '../../../../src/core/causality/actor.ts'
 import type { Dot } from '../../../../src/core/causality/dot.ts'
@@ -43,8 +43,8 @@ interface Subject<State> {
   readonly overwrites: boolean
 }
 
-function check<State>({ type, edit, expected, overwrites }: Subject<State>): void {
-  fc.assert(
+async function check<State>({ type, edit, expected, overwrites }: Subject<State>): Promise<void> {
+  await fc.assert(
     fc.property(steps, fc.tuple(fc.nat(), fc.nat(), fc.nat()), (script, picks) => {
       const replicas = [0, 1, 2].map(() => ({
         state: type.empty,
@@ -88,8 +88,8 @@ describe('joins are commutative, associative and idempotent, and give the modelâ
   test.each([
     ['set', SET],
     ['map', MAP],
-  ])('%s', (name, type) => {
-    check({
+  ])('%s', async (name, type) => {
+    await check({
       type,
       overwrites: true,
       edit: (state, { op, n }, dot) => {
@@ -104,9 +104,9 @@ describe('joins are commutative, associative and idempotent, and give the modelâ
     })
   })
 
-  test('counter, where several replicas may take the same idempotent increment', () => {
+  test('counter, where several replicas may take the same idempotent increment', async () => {
     const amountOf = (n: number): number => (-7) ** n
-    check<Counter>({
+    await check<Counter>({
       type: COUNTER,
       overwrites: false,
       edit: (counter, { op, n }, dot) => {
@@ -161,8 +161,8 @@ describe('a tally', () => {
     }
   })
 
-  test('encodes amounts of any size', () => {
-    fc.assert(
+  test('encodes amounts of any size', async () => {
+    await fc.assert(
       fc.property(fc.bigInt(-(2n ** 70n), 2n ** 70n), (amount) => {
         const added = add(EMPTY_TALLY, { actor: hex(1), counter: 1 }, amount, hex(1), 0)
         expect(valueOf(COUNTER.decode(COUNTER.encode({ added, deleted: EMPTY_TALLY })))).toBe(amount)

@@ -1,6 +1,6 @@
 // Appends that share their memory.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { appendedBytes } from '../../../../src/extensions/key-commands/model/appended-bytes.ts'
 import { applyStep, type Cell, EMPTY, GET } from '../../../../src/extensions/key-commands/model/steps.ts'
@@ -16,9 +16,9 @@ test('many appends to a large value copy it only a few times', () => {
   expect([cell.value?.content.bytes.length, copies.size]).toEqual([1_010_000, 2])
 })
 
-test('no value changes, whichever earlier one is extended', () => {
+test('no value changes, whichever earlier one is extended', async () => {
   const appends = fc.array(fc.tuple(fc.nat(2), fc.constantFrom(0, 1, 9000, 20_000)), { maxLength: 20 })
-  fc.assert(
+  await fc.assert(
     fc.property(appends, (all) => {
       const values: Uint8Array[] = [Buffer.alloc(16_000)]
       const expected = [Buffer.alloc(16_000)]

@@ -1,6 +1,6 @@
 // The values that hold Redis's collections, and the memory of what they decode to.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import {
   collectionTypeOf,
@@ -24,13 +24,13 @@ const contentOf = (contentType: string, bytes: string | Uint8Array): Content => 
   bytes: Buffer.from(bytes),
 })
 
-test('any members and scores come back as they were stored', () => {
+test('any members and scores come back as they were stored', async () => {
   const member = fc.uint8Array({ maxLength: 4 }).map((bytes) => Buffer.from(bytes).toString('latin1'))
   const entries = fc.uniqueArray(fc.tuple(member, fc.double({ noNaN: true })), {
     minLength: 1,
     selector: ([one]) => one,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(entries, (scored) => {
       const members = scored.map(([one]) => one)
       expect(namesIn(decodeCollection(SET, encodeSet(members)))).toEqual(members)

@@ -1,6 +1,6 @@
 // The versions of a collection, against a map that is sorted and encoded as a whole.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { HASH, SET, SORTED_SET } from '../../../../src/extensions/key-commands/model/collections.ts'
 import {
@@ -96,9 +96,9 @@ describe.for<readonly [string, CollectionType<Value>, fc.Arbitrary<Value>, (at: 
     )
   const anyChanges = fc.oneof(few, few, run).map((entries) => new Map<string, Value | undefined>(entries))
 
-  test('has the members and bytes of the plain encoder in each version, also after later ones were made from it', () => {
+  test('has the members and bytes of the plain encoder in each version, also after later ones were made from it', async () => {
     const steps = fc.array(fc.tuple(anyChanges, fc.nat(2)), { maxLength: 12, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(0, 3, NAMES, 2 * NAMES), steps, (size, all) => {
         const first = modelOf(size)
         const versions: Version[] = [{ model: first, collection: Collection.empty(type).with(first) }]
@@ -114,9 +114,9 @@ describe.for<readonly [string, CollectionType<Value>, fc.Arbitrary<Value>, (at: 
     )
   })
 
-  test('is decoded from an earlier version', () => {
+  test('is decoded from an earlier version', async () => {
     const short = few.map((entries) => new Map(entries.filter((entry) => entry.join().length < 100)))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(short, short), { maxLength: 4 }), (commits) => {
         let model = modelOf(3 * NAMES)
         let collection = Collection.empty(type).with(model)
@@ -131,14 +131,14 @@ describe.for<readonly [string, CollectionType<Value>, fc.Arbitrary<Value>, (at: 
     )
   })
 
-  test('is not decoded from an earlier version if its bytes are malformed or repeat a member', () => {
+  test('is not decoded from an earlier version if its bytes are malformed or repeat a member', async () => {
     const earlier = Collection.empty(type).with(modelOf(NAMES))
     const before = earlier.encode().toString()
     const element = JSON.stringify(type.jsonOf('m1', valueAt(1)))
     const inserted = fc.constantFrom('', ',', ']', '[', '"', ' ', '1', `,${element}`, `${element},`)
     const ends = earlier.chunks.map((chunk) => before.indexOf(Buffer.from(earlier.bytesOf(chunk)).toString()) - 1)
     const place = fc.oneof(fc.nat(before.length), fc.constantFrom(...ends, before.length - 1, before.length))
-    fc.assert(
+    await fc.assert(
       fc.property(place, fc.nat(2), inserted, (at, dropped, added) => {
         const bytes = Buffer.from(before.slice(0, at) + added + before.slice(at + dropped))
         const derived = decodeFrom(earlier, bytes)

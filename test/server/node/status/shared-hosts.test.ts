@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { textOf } from '../../../../src/core/findings.ts'
 import { nodeNameOf, processName } from '../../../../src/core/ring/hosts.ts'
@@ -26,7 +26,7 @@ function clusterOf(processes: number[], zoneOf = (host: number): string => `h${h
   return { ring: new Ring(history, Q), members }
 }
 
-test('the primaries and fallbacks of a partition are one member of each host', () => {
+test('the primaries and fallbacks of a partition are one member of each host', async () => {
   const hosts = fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 3, maxLength: 6 })
   const holds = (processes: number[]): void => {
     const { ring, members } = clusterOf(processes)
@@ -36,7 +36,7 @@ test('the primaries and fallbacks of a partition are one member of each host', (
     }
     expect(sharedHosts(ring, members, [1, 3])).toEqual({ partitions: 0, findings: [] })
   }
-  fc.assert(fc.property(hosts, holds), { numRuns: 25 })
+  await fc.assert(fc.property(hosts, holds), { numRuns: 25 })
 })
 
 test('the first fallback is in the zone that has no primary', () => {

@@ -99,8 +99,9 @@ const reads =
     expect(await http(site, `GET ${path}`)).toContain(text)
 const sends =
   (request: string, body?: object, headers?: object): Probe =>
-  async (site) =>
-    void (await http(site, request, body, headers))
+  async (site) => {
+    await http(site, request, body, headers)
+  }
 const inBoth = (probeOf: (path: string) => Probe): Probe[] =>
   ['siblings', 'lww'].map((mode) => probeOf(`/v1/kv/${mode}`))
 

@@ -1,6 +1,6 @@
 // Compares the lines of a listing, which one replica sends, with a quorum read of each key.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { assert, expect, test } from 'vitest'
 import type { BucketSettings } from '../../../../../src/core/membership/bucket-settings.ts'
 import type { ListOptions, ListOutcome } from '../../../../../src/dynamo/coordinator/operations.ts'
@@ -71,7 +71,7 @@ test.for(CASES)(
   'lines of %j are what reads return, with a %s replica',
   { timeout: 180_000 },
   async ([bucket, state]) => {
-    const property = fc.asyncProperty(scene, async ({ seed, nodes, changes, limit, busyKey }) => {
+    const property = fc.property(scene, async ({ seed, nodes, changes, limit, busyKey }) => {
       const s = await withMissedChanges(bucket, { seed, nodes, changes })
       const { time } = s.cluster
       const keys = [...KEYS, 'new']
@@ -112,7 +112,7 @@ test('a value that expires during a listing is listed whole or not at all', asyn
 })
 
 test('a value that is corrupt on the sender’s disk is left to a read', { timeout: 120_000 }, async () => {
-  const property = fc.asyncProperty(fc.nat(KEYS.length * PADDING.length - PADDING.length), async (from) => {
+  const property = fc.property(fc.nat(KEYS.length * PADDING.length - PADDING.length), async (from) => {
     const s = await begin({ values: 'disk' })
     const expected = await read(s, s.r1)
     const file = 'values-00000001'

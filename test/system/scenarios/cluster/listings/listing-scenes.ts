@@ -1,6 +1,6 @@
 // Buckets of every mode with a replica that has missed changes, for the tests that compare listings with reads.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { BucketSettings } from '../../../../../src/core/membership/bucket-settings.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, nodeOf, Scenario } from '../scenario.ts'

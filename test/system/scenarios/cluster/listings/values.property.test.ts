@@ -1,6 +1,6 @@
 // Compares the values that a page brings along, because its replicas have agreed, with a quorum read of each key.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { assert, expect, test } from 'vitest'
 import { sealContext } from '../../../../../src/core/causality/context-token.ts'
 import type { GetOutcome } from '../../../../../src/dynamo/coordinator/operations.ts'
@@ -35,7 +35,7 @@ const CASES = (['siblings', 'lww'] as const).flatMap((mode) =>
 )
 
 test.for(CASES)('the values of a page in %s are what reads return, with a %s replica', async ([conflict, state]) => {
-  const property = fc.asyncProperty(scene, async (given) => {
+  const property = fc.property(scene, async (given) => {
     const s = await withMissedChanges({ conflict, ordered: true }, given)
     await RETURNS[state]!(s)
     // A replica that rebuilds learns of further dots between the two reads.

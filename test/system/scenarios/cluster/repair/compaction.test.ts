@@ -1,7 +1,7 @@
 // A compaction leaves no old value in any file, or says where one may remain. Every value holds a marker of its own, for
 // which the tests search the disks.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { assert, expect, test } from 'vitest'
 import type { BucketSettings } from '../../../../../src/core/membership/bucket-settings.ts'
 import { SeededRandom } from '../../../../../src/simulator/machines/seeded-random.ts'
@@ -124,7 +124,7 @@ test('the files hold exactly the live values, in every mode, after an outage and
     handoff: fc.boolean(),
     repairs: fc.boolean(),
   })
-  const property = fc.asyncProperty(cases, async ({ seed, nodes, handoff, repairs }) => {
+  const property = fc.property(cases, async ({ seed, nodes, handoff, repairs }) => {
     const timings = repairs ? {} : NO_REPAIR
     const cluster = new SimulatedCluster({ seed, nodes, partitions: 8, timings, repairOptions: { handoff } })
     const { time, hosts } = cluster

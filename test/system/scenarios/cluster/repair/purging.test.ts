@@ -45,7 +45,9 @@ test.each(['siblings', 'lww'] as const)('in mode %s, a tombstone stays while a r
   // The write is lost on its way to r2, which stays linked and reports its clocks.
   const { replicas } = r0.node!.components!
   const write = replicas.write.bind(replicas)
-  replicas.write = (member, ...request) => void (member === r2.name || write(member, ...request))
+  replicas.write = (member, ...request) => {
+    if (member !== r2.name) write(member, ...request)
+  }
   expect(await scenario.delete(r0)).toMatchObject({ type: 'deleted' })
   await cluster.time.runFor(20_000)
   expect([r0, r1, r2].map((host) => scenario.records(host))).toEqual([1, 1, 1])
