@@ -44,10 +44,17 @@ export interface SessionState {
   readonly context: string | null
 }
 
+export interface SaveResult {
+  /** What the session holds after the save, or null if it is destroyed. */
+  readonly stored: SessionRecord | null
+  /** The context for the request's next save. */
+  readonly context: string | null
+}
+
 /** The saves that arrived while an earlier one of the same session was being written. */
 interface WaitingSaves {
   readonly records: SessionRecord[]
-  readonly written: Deferred<void>
+  readonly written: Deferred<SessionRecord | null>
 }
 
 export class SessionBucket {
@@ -89,15 +96,14 @@ export class SessionBucket {
     return { ...state, record: null }
   }
 
-  /** Writes a record that was derived from what `context` covers. Returns the context for the request's next save. */
-  async save(id: string, record: SessionRecord, context: string | null): Promise<string | null> {
+  /** Writes a record that was derived from what `context` covers. */
+  async save(id: string, record: SessionRecord, context: string | null): Promise<SaveResult> {
     let waiting = this.#saving.get(id)
     if (waiting !== undefined) {
       waiting ??= { records: [], written: deferred() }
       this.#saving.set(id, waiting)
       waiting.records.push(record)
-      await waiting.written.promise
-      return context
+      return { stored: await waiting.written.promise, context }
     }
     this.#saving.set(id, null)
     try {
@@ -134,17 +140,16 @@ export class SessionBucket {
     }
   }
 
-  async #write(id: string, record: SessionRecord, context: string | null): Promise<string | null> {
+  async #write(id: string, record: SessionRecord, context: string | null): Promise<SaveResult> {
     try {
       const result = await this.#writeRecord(id, record, context)
       // Siblings expire one by one, so they are merged now: otherwise the record could outlive a marker or a newer
       // field.
-      if (result.siblings > 1) await this.#merge(id, [record])
-      return result.context
+      const stored = result.siblings > 1 ? await this.#merge(id, [record]) : record
+      return { stored, context: result.context }
     } catch (error) {
       if (!isConflict(error, 'too-many-siblings')) throw error
-      await this.#merge(id, [record])
-      return context
+      return { stored: await this.#merge(id, [record]), context }
     }
   }
 
@@ -156,15 +161,15 @@ export class SessionBucket {
     this.#saving.delete(id)
   }
 
-  /** Replaces all siblings with their merge with `records`, or with a fresh marker. */
-  async #merge(id: string, records: readonly SessionRecord[]): Promise<void> {
+  /** Replaces all siblings with their merge with `records`, and returns it. Beside a marker, it renews that and returns null. */
+  async #merge(id: string, records: readonly SessionRecord[]): Promise<SessionRecord | null> {
     for (let attempt = 1; ; attempt++) {
       const state = await this.#read(id)
       const record = mergeRecords(state.record === null ? records : [state.record, ...records])
       try {
         if (state.markerTtlMs === null) await this.#writeRecord(id, record, state.context)
         else await this.#writeMarker(id, { ...state, record })
-        return
+        return state.markerTtlMs === null ? record : null
       } catch (error) {
         if (!isConflict(error, 'too-many-siblings') || attempt === MERGE_ATTEMPTS_MAX) throw error
       }

@@ -4,7 +4,6 @@
 // the application's token or bucket, so it must not reach a visitor. Calls for several sessions can share one error,
 // so errors are copied and never changed.
 
-import { isNativeError } from 'node:util/types'
 import { shown } from '../client/arguments.ts'
 import { QuorateError } from '../client/errors/errors.ts'
 
@@ -68,7 +67,7 @@ function copyOf(original: object, changes: readonly Field[]): object {
 
 // Under Jest, Node's own errors and objects come from another realm.
 function isError(value: object): boolean {
-  return value instanceof Error || isNativeError(value)
+  return value instanceof Error || Error.isError(value)
 }
 
 function isPlain(value: object): boolean {

@@ -4,6 +4,9 @@
 // whether a missing field was removed or never seen. A record therefore has a timestamp for each top-level field, which
 // a save raises only for the fields that differ from the record that the request loaded. Records merge as a map of
 // last-write-wins registers (Shapiro et al., 2011): the result does not depend on order or repetition.
+//
+// @fastify/session regenerates a session under the same id, and names the new generation in a field. Only records of
+// the latest generation merge, or a request from before a login could write into the session after it.
 
 import { isRecord } from '../client/operations.ts'
 
@@ -38,11 +41,16 @@ interface Register {
   readonly changedAt: number
 }
 
+type Registers = ReadonlyMap<string, Register>
+
+const NEVER_SET: Register = { value: undefined, json: undefined, changedAt: 0 }
 export const EMPTY_RECORD: SessionRecord = { session: {}, changedAt: {} }
 /** A record remembers this many removed fields, the most recent ones. */
 export const REMOVALS_MAX = 128
 /** express-session derives `originalMaxAge` from two clock readings, so it drifts without having been changed. */
 const MAX_AGE_DRIFT_MS = 1000
+/** A session without this field is in its first generation, whose name is its id. */
+const GENERATION_FIELD = '__fastifySessionMetadata'
 
 export function isMarker(stored: StoredSession): stored is LogoutMarker {
   return 'destroyed' in stored
@@ -52,6 +60,17 @@ export function isStoredSession(value: unknown): value is StoredSession {
   if (!isRecord(value)) return false
   if ('destroyed' in value) return value['destroyed'] === true && typeof value['ttlMs'] === 'number'
   return isRecord(value['session']) && isRecord(value['changedAt'])
+}
+
+export function generationOf(id: string, session: SessionFields): unknown {
+  const metadata = session[GENERATION_FIELD]
+  return isRecord(metadata) ? metadata['generation'] : id
+}
+
+/** The first generation is stored without its name, so that saving it never counts as a regeneration. */
+export function withoutFirstGeneration(id: string, session: SessionFields): SessionFields {
+  const { [GENERATION_FIELD]: _metadata, ...fields } = session
+  return generationOf(id, session) === id ? fields : session
 }
 
 /** The record that results from saving `session`, which was loaded as `base`. */
@@ -71,8 +90,8 @@ export function revise(base: SessionRecord, session: SessionFields, nowMs: numbe
 
 export function mergeRecords(records: readonly SessionRecord[]): SessionRecord {
   const merged = new Map<string, Register>()
-  for (const record of records) {
-    for (const [name, register] of registersOf(record)) {
+  for (const registers of ofLatestGeneration(records.map(registersOf))) {
+    for (const [name, register] of registers) {
       const other = merged.get(name)
       if (other === undefined || winsOver(name, register, other)) merged.set(name, register)
     }
@@ -89,6 +108,12 @@ export function remainingMs({ session }: SessionRecord, nowMs: number, defaultMs
 /** The longest TTL that a request which loaded this record would save it with. */
 export function lifetimeMs(record: SessionRecord, nowMs: number, defaultMs: number): number {
   return Math.max(cookieOf(record.session['cookie']).originalMaxAge ?? 0, remainingMs(record, nowMs, defaultMs), 0)
+}
+
+function ofLatestGeneration(records: readonly Registers[]): Registers[] {
+  const isLater = (one: Registers, other: Registers): boolean =>
+    winsOver(GENERATION_FIELD, one.get(GENERATION_FIELD) ?? NEVER_SET, other.get(GENERATION_FIELD) ?? NEVER_SET)
+  return records.filter((record) => !records.some((other) => isLater(other, record)))
 }
 
 function winsOver(name: string, register: Register, other: Register): boolean {
@@ -130,7 +155,7 @@ function registersOf({ session, changedAt }: SessionRecord): Map<string, Registe
   return registers
 }
 
-function recordOf(registers: ReadonlyMap<string, Register>): SessionRecord {
+function recordOf(registers: Registers): SessionRecord {
   const present = [...registers].filter(([, { json }]) => json !== undefined)
   const removed = [...registers]
     .filter(([, { json }]) => json === undefined)

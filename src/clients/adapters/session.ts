@@ -17,7 +17,14 @@ import { forEachListed } from './in-groups.ts'
 import { PendingWrites } from './pending-writes.ts'
 import { SessionBucket } from './session-bucket.ts'
 import { hidingId, withServerStatus } from './session-errors.ts'
-import { EMPTY_RECORD, revise, type SessionFields, type SessionRecord } from './session-record.ts'
+import {
+  EMPTY_RECORD,
+  generationOf,
+  revise,
+  type SessionFields,
+  type SessionRecord,
+  withoutFirstGeneration,
+} from './session-record.ts'
 
 export interface QuorateStoreOptions extends ConnectionOptions {
   /** How long an idle session lasts if its cookie has no `maxAge` or `expires`, in seconds. Default: one day. */
@@ -76,6 +83,14 @@ export class QuorateStore extends EventEmitter {
 
   set(id: string, session: object, callback?: Callback): PromiseOrVoid {
     return respond(hidingId(id, pending.add(id, this.#save(id, session, 'all'))), callback)
+  }
+
+  /**
+   * The save of @fastify/session. It fails with the code `ENOENT` unless the session exists in `generation`. If two
+   * processes regenerate a session at the same moment, both may succeed, but only one of the new sessions remains.
+   */
+  compareAndSet(id: string, generation: string, session: object, callback?: Callback): PromiseOrVoid {
+    return respond(hidingId(id, pending.add(id, this.#save(id, session, 'all', generation))), callback)
   }
 
   /** Renews the session's expiry from its cookie, and changes no other field. */
@@ -158,9 +173,10 @@ export class QuorateStore extends EventEmitter {
     return loaded
   }
 
-  async #save(id: string, session: object, which: 'all' | 'cookie'): Promise<void> {
+  async #save(id: string, session: object, which: 'all' | 'cookie', expectedGeneration?: string): Promise<void> {
     // The application may change the object while this call waits.
     const fields = JSON.parse(which === 'all' ? jsonOf(session) : JSON.stringify(session)) as SessionFields
+    const isConditional = expectedGeneration !== undefined
     // This save is not pending yet, so it cannot wait for itself or for a later one.
     const earlier = pending.of(id)
     const previous = this.#origins.get(session)
@@ -172,13 +188,20 @@ export class QuorateStore extends EventEmitter {
       if (origin?.id !== id) {
         await this.#inTime('save', earlier)
         const { record, markerTtlMs, context } = await this.#sessions.load(id)
+        if (isConditional && record === null) throw sessionEnded()
         if (markerTtlMs !== null || (record === null && which === 'cookie')) return
         origin = { id, record: record ?? EMPTY_RECORD, context }
       }
-      const saved = which === 'all' ? fields : { ...origin.record.session, cookie: fields['cookie'] }
+      if (isConditional && generationOf(id, origin.record.session) !== expectedGeneration) throw sessionEnded()
+      const saved =
+        which === 'all' ? withoutFirstGeneration(id, fields) : { ...origin.record.session, cookie: fields['cookie'] }
       // A write that fails may still be applied, so the next save starts from this record in either case.
       origin = { ...origin, record: revise(origin.record, saved, Date.now()) }
-      origin = { ...origin, context: await this.#sessions.save(id, origin.record, origin.context) }
+      const { stored, context } = await this.#sessions.save(id, origin.record, origin.context)
+      origin = { ...origin, context }
+      // A logout or a regeneration since the session was loaded has won over this write.
+      const hasLost = stored === null || generationOf(id, stored.session) !== generationOf(id, saved)
+      if (isConditional && hasLost) throw sessionEnded()
     } finally {
       next.resolve(origin ?? previous ?? null)
     }
@@ -204,6 +227,12 @@ export class QuorateStore extends EventEmitter {
     const visited = pending.all().then(() => forEachListed(this.#sessions.ids(), (id) => hidingId(id, visit(id))))
     return hidingId(null, visited)
   }
+}
+
+function sessionEnded(): Error {
+  return Object.assign(new Error('the session was not saved, because it has ended or was regenerated'), {
+    code: 'ENOENT',
+  })
 }
 
 /** Refuses what JSON would lose, except for methods and the cookie, which are the middleware's and not the session's data. */

@@ -20,7 +20,7 @@ export type Step =
 
 export interface Reply {
   readonly id: string | undefined
-  /** The session's own enumerable properties, other than `cookie`. */
+  /** The session's own enumerable properties, other than the middleware's. */
   readonly fields: Record<string, unknown>
   readonly maxAge: number | null | undefined
 }
@@ -73,7 +73,9 @@ async function takeSteps(request: { session: unknown }, steps: readonly Step[]):
     else await promisify(current()[step[0]] as (callback: () => void) => void).call(current())
   }
   const session = request.session as Session | null | undefined
-  const fields = Object.entries(session ?? {}).filter(([name]) => name !== 'cookie')
+  const fields = Object.entries(session ?? {}).filter(
+    ([name]) => name !== 'cookie' && name !== '__fastifySessionMetadata',
+  )
   return {
     id: (session?.['id'] ?? session?.['sessionId']) as string | undefined,
     fields: Object.fromEntries(fields.map(([name, value]) => [name, typeof value === 'function' ? 'function' : value])),

@@ -35,6 +35,14 @@ it('keeps a changed maxAge against a later renewal, and otherwise the later expi
   expect(mergeRecords([base, renewed]).session).toEqual(renewed.session)
 })
 
+it.for([150, 200, 250])('keeps one whole session of two regenerations, the second at %i, and no late save', (nowMs) => {
+  const base = revise(EMPTY_RECORD, { cart: 1 }, 100)
+  const one = revise(base, { __fastifySessionMetadata: { generation: 'one' }, user: 'alice' }, 200)
+  const other = revise(base, { __fastifySessionMetadata: { generation: 'other' }, theme: 'dark' }, nowMs)
+  const late = revise(base, { cart: 2, planted: 1 }, 900)
+  expect(mergeRecords([one, late, other])).toEqual(nowMs < 200 ? one : other)
+})
+
 it.for([[null], [false]])('gives the default TTL to a cookie whose expires is %s', ([expires]) => {
   expect(remainingMs(revise(EMPTY_RECORD, { cookie: { expires } }, 1000), 1000, 77)).toBe(77)
 })
@@ -47,7 +55,10 @@ it('remembers a bounded number of removed fields', () => {
 })
 
 it('merges commutatively, associatively and idempotently', async () => {
-  const fields = fc.dictionary(fc.constantFrom('a', 'b', 'constructor', '__proto__'), fc.nat(2))
+  const fields = fc.dictionary(
+    fc.constantFrom('a', 'b', 'constructor', '__proto__', '__fastifySessionMetadata'),
+    fc.nat(2),
+  )
   const record = fc
     .array(fc.tuple(fields, fc.nat(3)), { maxLength: 3 })
     .map((saves) => saves.reduce((base, [session, nowMs]) => revise(base, session, nowMs), EMPTY_RECORD))

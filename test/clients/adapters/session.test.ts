@@ -36,7 +36,7 @@ async function expiryOf(id?: string): Promise<number> {
   return (await stored(id)).expiresAt?.getTime() ?? Number.NaN
 }
 
-describe.for(Object.entries(FRAMEWORKS))('with %s', ([, start]) => {
+describe.for(Object.entries(FRAMEWORKS))('with %s', ([framework, start]) => {
   const newApp = async (options: AppOptions, store = newStore()): Promise<App> =>
     resources.use(await start(store, options))
   let one: App
@@ -63,10 +63,10 @@ describe.for(Object.entries(FRAMEWORKS))('with %s', ([, start]) => {
     const store = newStore()
     const app = await newApp({ maxAge: HOUR_MS, rolling: false }, store)
     const { browser } = await logIn(app)
-    const set = vi.spyOn(store, 'set')
+    const saves = [vi.spyOn(store, 'set'), vi.spyOn(store, 'compareAndSet')]
     expect(await browser.fields(app)).toEqual({ user: 'alice' })
     await browser.send(app, ['reload'])
-    expect(set).not.toHaveBeenCalled()
+    for (const save of saves) expect(save).not.toHaveBeenCalled()
   })
 
   it.for([
@@ -81,7 +81,9 @@ describe.for(Object.entries(FRAMEWORKS))('with %s', ([, start]) => {
     await gate.reached
     await browser.send(other, ['destroy'])
     gate.open()
-    expect((await late).fields).toMatchObject({ user: 'alice' })
+    // @fastify/session tells a handler that its own save has failed.
+    if (framework === 'fastify' && steps.some(([step]) => step === 'save')) await expect(late).rejects.toThrow('ENOENT')
+    else expect((await late).fields).toMatchObject({ user: 'alice' })
     // No record is left that could outlive the marker.
     expect((await stored(id)).siblings).toMatchObject([{ value: { destroyed: true } }])
     for (const app of [one, other]) expect(await browser.fields(app)).toEqual({})
@@ -173,6 +175,19 @@ describe.for(Object.entries(FRAMEWORKS))('with %s', ([, start]) => {
     expect(await browser.fields(other)).toEqual({})
   })
 
+  it('keeps a request from before a regenerate out of the new session', async () => {
+    const { browser } = await logIn()
+    const gate = new Gate()
+    const late = Object.assign(new Browser(), { cookie: browser.cookie }).send(other, gate.step, ['set', 'planted', 1])
+    await gate.reached
+    await browser.send(one, ['regenerate'], ['set', 'user', 'bob'])
+    const renewed = Object.assign(new Browser(), { cookie: browser.lastSetCookie })
+    gate.open()
+    await late
+    expect(await renewed.fields(other)).toEqual({ user: 'bob' })
+    expect(await browser.fields(other)).toEqual({})
+  })
+
   it('moves the expiry forward with every request, also for a cookie without maxAge', async () => {
     const browserSessions = await newApp({ rolling: true }, newStore({ ttl: 600 }))
     for (const [app, ttlMs] of [
@@ -233,6 +248,34 @@ describe('used directly', () => {
     await destroy('s')
     await set('s', { cookie: {}, a: 1 })
     expect(await get('s')).toBeNull()
+  })
+
+  const inGeneration = (generation: string, fields: object = {}) => ({
+    cookie: {},
+    __fastifySessionMetadata: { generation },
+    ...fields,
+  })
+  const ENDED = { code: 'ENOENT' }
+
+  it('compares and sets only a session that exists in the expected generation', async () => {
+    const store = newStore({ bucket: 'compared' })
+    await expect(store.compareAndSet('s', 's', inGeneration('s'))).rejects.toMatchObject(ENDED)
+    expect(await store.get('s')).toBeNull()
+    await store.set('s', { cookie: {}, user: 'alice' })
+    const stale = (await store.get('s')) as object
+    await expect(store.compareAndSet('s', 'other', stale)).rejects.toMatchObject(ENDED)
+
+    await store.compareAndSet('s', 's', inGeneration('second', { user: 'bob' }))
+    await expect(store.compareAndSet('s', 's', inGeneration('third'))).rejects.toMatchObject(ENDED)
+    const late = Object.assign(stale, inGeneration('s', { planted: 1 }))
+    await expect(store.compareAndSet('s', 's', late)).rejects.toMatchObject(ENDED)
+    const current = (await store.get('s')) as object
+    expect(Object.fromEntries(Object.entries(current))).toEqual(inGeneration('second', { user: 'bob' }))
+
+    await store.destroy('s')
+    for (const session of [current, inGeneration('second')])
+      await expect(store.compareAndSet('s', 'second', session)).rejects.toMatchObject(ENDED)
+    expect(await store.get('s')).toBeNull()
   })
 
   it('replaces a record that it finds beside a marker', async () => {
