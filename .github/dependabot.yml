@@ -18,7 +18,7 @@ updates:
         dependency-type: development
         update-types: [minor, patch]
     ignore:
-      # These types follow the project's Node.
+      # These types follow the oldest Node that the project supports.
       - dependency-name: '@types/node'
         update-types: ['version-update:semver-major']
   - package-ecosystem: github-actions

@@ -2,19 +2,16 @@
 // The entry point of the command line. It checks the Node version before it loads anything else,
 // so it must have no static import and no syntax that an older Node cannot parse.
 
-const MAJOR_MIN = 24
+const MAJOR_MIN = 26
 
 // Without a listener, Node opens its debugger on SIGUSR1, which log rotation sends. That port asks for no token.
 process.on('SIGUSR1', () => {})
 
 const major = Number.parseInt(process.versions.node, 10)
 if (major < MAJOR_MIN) {
-  const alternative = import.meta.url.endsWith('.ts')
-    ? 'run "npm ci" once in this clone, then "npm run -s quorate -- <command>": it brings the right Node along'
-    : `add it to your project with "npm install --save-dev node@${MAJOR_MIN}" and run "npx quorate <command>"`
   process.stderr.write(
     `quorate needs Node ${MAJOR_MIN} or newer; this is Node ${process.versions.node} (${process.execPath}).\n` +
-      `Install Node ${MAJOR_MIN} (https://nodejs.org) and try again. Or ${alternative}.\n`,
+      `Install Node ${MAJOR_MIN} (https://nodejs.org) and try again.\n`,
   )
   process.exitCode = 1
 } else {

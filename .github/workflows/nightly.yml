@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci --no-audit --no-fund
       - name: Run fresh seeds
         # Naming the shell turns on pipefail, without which tee would hide a failure.

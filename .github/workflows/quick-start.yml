@@ -1,5 +1,4 @@
-# Runs the README's two commands on macOS and Linux. With Node 20 the project downloads its own Node; with the others it
-# uses the user's.
+# Runs the README's two commands on macOS and Linux.
 name: Quick start
 
 on:
@@ -22,15 +21,13 @@ jobs:
       fail-fast: false
       matrix:
         os: [macos-15, ubuntu-24.04]
-        # The build tools do not support 20.0, so it shows whether npm installs their binaries anyway.
-        node: ['20.0', 24, 26]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       - run: npm ci --no-audit
       - name: Start a cluster, write through one node and read through another
         timeout-minutes: 5

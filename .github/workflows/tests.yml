@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: ${{ inputs.minutes }}
     # .ci/run takes its tools from Debian 12, and the tests create network and mount namespaces as root.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init --sysctl net.ipv6.conf.lo.disable_ipv6=0
     steps:
       - uses: actions/checkout@v5

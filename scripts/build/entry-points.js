@@ -29,7 +29,7 @@ function bundle(format, extension) {
     platform: 'node',
     external: Object.keys(manifest.dependencies).filter((name) => name !== 'msgpackr'),
     plugins: [portableMessagePack()],
-    transform: { target: 'node20' },
+    transform: { target: 'node26' },
     onLog: (_level, log) => {
       if (log.code === 'UNRESOLVED_IMPORT') throw new Error(log.message)
     },

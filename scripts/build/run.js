@@ -1,6 +1,6 @@
 // Builds `dist`: the entry points with their types, the command and the console. Package managers run it as `prepare`:
 // after an install in a clone, before they pack a tarball, and for an install from a git URL.
-// It is plain JavaScript because it must also run on the Node that runs npm, which may be too old for TypeScript.
+// It is plain JavaScript because Node strips no types under `node_modules`, where a package manager may run it.
 /// <reference types="node" />
 
 import { execFileSync, execSync } from 'node:child_process'

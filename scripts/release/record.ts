@@ -53,8 +53,8 @@ const RECORDERS: readonly Recorder[] = [
   { name: 'placement', featureLevelMin: 9, record: recordPlacementFixture },
 ]
 
-const USAGE = `npx node scripts/release/record.ts <version> <commit>
-npx node scripts/release/record.ts --missing
+const USAGE = `node scripts/release/record.ts <version> <commit>
+node scripts/release/record.ts --missing
 
   version    the version of a new release or of the latest, such as 1.2.0
   commit     that release: a commit or tag

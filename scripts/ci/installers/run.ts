@@ -9,7 +9,7 @@ import { CASES } from './cases.ts'
 import { installManagers, Project } from './project.ts'
 import { makeSources } from './sources.ts'
 
-const usage = `npx node scripts/ci/installers/run.ts [CASE…]\n\ncases: ${Object.keys(CASES).join(', ')}`
+const usage = `node scripts/ci/installers/run.ts [CASE…]\n\ncases: ${Object.keys(CASES).join(', ')}`
 const names = readArguments({ allowPositionals: true }, usage).positionals
 const chosen = (names.length > 0 ? names : Object.keys(CASES)).map((name) => {
   const found = Object.entries(CASES).find(([known]) => known === name)

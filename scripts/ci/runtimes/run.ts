@@ -1,4 +1,4 @@
-// Runs the packed client and its adapters on Bun, Deno and Node 20, against nodes that run on this Node. The runtimes
+// Runs the packed client and its adapters on Bun and Deno, against nodes that run on this Node. The runtimes
 // come from npm's registry, and everything is installed into a temporary folder. It needs Linux.
 
 import { execFile } from 'node:child_process'
@@ -12,7 +12,7 @@ import { Project } from '../installers/project.ts'
 import { makeSources } from '../installers/sources.ts'
 import { startServers } from './servers.ts'
 
-const RUNTIMES = [`node-linux-${process.arch}@20`, 'bun@1', 'deno@2']
+const RUNTIMES = ['bun@1', 'deno@2']
 const FRAMEWORKS = ['express@5', 'express-session@1', 'keyv@5', 'unstorage@1']
 const COMMANDS = [
   'bun client.mjs',
@@ -20,13 +20,11 @@ const COMMANDS = [
   'deno run --allow-net client.mjs',
   // Express needs the other two permissions.
   'deno run --allow-net --allow-env --allow-read adapters.mjs',
-  'node client.mjs',
-  'node adapters.mjs',
 ]
 /** A program must also end by itself, so this catches a connection that keeps it alive. */
 const PROGRAM_TIMEOUT_MS = 180_000
 
-readArguments({}, 'npx node scripts/ci/runtimes/run.ts')
+readArguments({}, 'node scripts/ci/runtimes/run.ts')
 using folder = mkdtempDisposableSync(join(tmpdir(), 'quorate-runtimes-'))
 const project = install(folder.path)
 await using resources = new AsyncDisposableStack()

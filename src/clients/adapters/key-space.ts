@@ -8,7 +8,6 @@
 import { isUtf8 } from 'node:buffer'
 import { deserialize, serialize } from 'node:v8'
 import { invalid } from '../client/arguments.ts'
-import { deferred } from '../client/deferred.ts'
 import type { Bucket, Client, Codec } from '../client/index.ts'
 import { type BucketNeeds, Connection, type ConnectionOptions, ttlOf } from './connection.ts'
 import { forEachListed, inGroups } from './in-groups.ts'
@@ -161,7 +160,7 @@ export class KeySpace {
   }
 
   async #runBulkCall<Result>(call: BulkCall, run: () => Promise<Result>): Promise<Result> {
-    const result = deferred<Result>()
+    const result = Promise.withResolvers<Result>()
     this.#bulkCalls.set(call, result.promise)
     result.resolve(run())
     try {

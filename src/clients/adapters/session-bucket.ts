@@ -7,7 +7,6 @@
 // Invariant: a record is written only under a context that covers no marker, and it includes the merge of every record
 // that the context covers.
 
-import { type Deferred, deferred } from '../client/deferred.ts'
 import { isConflict } from '../client/errors/errors.ts'
 import type { Codec, WriteResult } from '../client/index.ts'
 import { Connection, type ConnectionOptions, ttlOf } from './connection.ts'
@@ -54,7 +53,7 @@ export interface SaveResult {
 /** The saves that arrived while an earlier one of the same session was being written. */
 interface WaitingSaves {
   readonly records: SessionRecord[]
-  readonly written: Deferred<SessionRecord | null>
+  readonly written: PromiseWithResolvers<SessionRecord | null>
 }
 
 export class SessionBucket {
@@ -100,7 +99,7 @@ export class SessionBucket {
   async save(id: string, record: SessionRecord, context: string | null): Promise<SaveResult> {
     let waiting = this.#saving.get(id)
     if (waiting !== undefined) {
-      waiting ??= { records: [], written: deferred() }
+      waiting ??= { records: [], written: Promise.withResolvers() }
       this.#saving.set(id, waiting)
       waiting.records.push(record)
       return { stored: await waiting.written.promise, context }

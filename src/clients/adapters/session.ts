@@ -5,7 +5,6 @@
 
 import { EventEmitter } from 'node:events'
 import { callbackify, promisify } from 'node:util'
-import { deferred } from '../client/deferred.ts'
 import { beforeWrite, invalid } from '../client/arguments.ts'
 import { messageOf, TimeoutError } from '../client/errors/errors.ts'
 import type { Fields } from '../client/operations.ts'
@@ -180,7 +179,7 @@ export class QuorateStore extends EventEmitter {
     // This save is not pending yet, so it cannot wait for itself or for a later one.
     const earlier = pending.of(id)
     const previous = this.#origins.get(session)
-    const next = deferred<Origin | null>()
+    const next = Promise.withResolvers<Origin | null>()
     this.#origins.set(session, next.promise)
     let origin: Origin | null = null
     try {
@@ -211,7 +210,7 @@ export class QuorateStore extends EventEmitter {
   async #inTime<Result>(verb: 'read' | 'save', earlier: Promise<Result> | undefined): Promise<Result | undefined> {
     if (earlier === undefined) return undefined
     const { timeoutMs } = this.#sessions
-    const late = deferred<never>()
+    const late = Promise.withResolvers<never>()
     const timer = setTimeout(() => {
       const message = `the ${verb} of a session timed out after ${timeoutMs} ms, while it waited for earlier saves of that session`
       late.reject(new TimeoutError('timeout', message, { outcome: verb === 'save' ? 'not-applied' : undefined }))

@@ -21,7 +21,6 @@ import { type EvictionMark, hasReceived } from '../replica/eviction/marks.ts'
 import type { Replica } from '../replica/replica.ts'
 import { SKIPPED_PER_YIELD } from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
-import { getOrInsert } from './maps.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
 /** The marks of one partition, by bucket. */
@@ -85,7 +84,7 @@ export class EvictedWrites {
 
   noteSent(bucket: string, key: string): void {
     if (this.#deps.replica.evictor.of(bucket) === undefined) return
-    getOrInsert(this.#sent, bucket, () => new Set()).add(key)
+    this.#sent.getOrInsertComputed(bucket, () => new Set()).add(key)
   }
 
   /** Applies the marks of the last page, and returns the number of values dropped. Call before joining the clocks. */

@@ -8,7 +8,6 @@ import { type PartitionId, partitionId, replicationOf } from '../../core/ring/pa
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BootstrapProgress } from './bootstrap-progress.ts'
-import { getOrInsert } from './maps.ts'
 import { isOrphaned } from './orphans.ts'
 import type { SourceCheck, WasComplete } from './source-check.ts'
 
@@ -70,7 +69,7 @@ export class RebuildTracker {
   }
 
   #of(partition: PartitionId): Map<string, SyncResult> {
-    return getOrInsert(this.#statuses, partition, () => new Map())
+    return this.#statuses.getOrInsertComputed(partition, () => new Map())
   }
 
   /**

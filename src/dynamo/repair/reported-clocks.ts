@@ -11,7 +11,6 @@
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
-import { getOrInsert } from './maps.ts'
 
 interface Report {
   readonly storage: string
@@ -165,5 +164,5 @@ export class ReportedClocks {
 
 /** The table's entries under one key, which this creates if there are none. */
 function entriesOf<K, L, T>(table: Map<K, Map<L, T>>, key: K): Map<L, T> {
-  return getOrInsert(table, key, () => new Map())
+  return table.getOrInsertComputed(key, () => new Map())
 }

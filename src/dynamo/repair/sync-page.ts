@@ -25,7 +25,6 @@ import {
   SKIPPED_PER_YIELD,
 } from '../storage/memtable/memtable.ts'
 import type { EvictedWritesDeps } from './evicted-writes.ts'
-import { getOrInsert } from './maps.ts'
 import { hasStableContext, isPackable, PackedPage } from './packed-records.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
@@ -191,7 +190,7 @@ class PageReader {
   }
 
   #formOf(bucket: string): Form {
-    return getOrInsert(this.#forms, bucket, () => formOf(this.#deps.clusterView(), bucket))
+    return this.#forms.getOrInsertComputed(bucket, () => formOf(this.#deps.clusterView(), bucket))
   }
 }
 

@@ -30,7 +30,6 @@ import type { MemtableEntry, RecordTest } from '../storage/memtable/memtable.ts'
 import { CleanupThrottle } from './cleanup-throttle.ts'
 import type { ClockExchange } from './clock-exchange.ts'
 import type { HintHorizon } from './hint-horizon.ts'
-import { getOrInsert } from './maps.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
@@ -275,7 +274,7 @@ export class TombstoneGc {
   #pruneEntry(entry: MemtableEntry, partition: PartitionId, leaf: number, pass: PartitionPass): void {
     const { replica, storage, clockBoundMs, steadyNow, onUnrecordedExpiry } = this.#deps
     invariant(!replica.isBootstrapping(partition), 'a bootstrapping replica prunes nothing')
-    const rules = getOrInsert(pass.rules, entry.bucket, () => rulesOf(entry.bucket, pass, this.#deps))
+    const rules = pass.rules.getOrInsertComputed(entry.bucket, () => rulesOf(entry.bucket, pass, this.#deps))
     const pruned = rules.hasRegisters
       ? this.#pruneRegister(entry, partition, rules)
       : replica.maintenance.prune(entry, partition, rules)

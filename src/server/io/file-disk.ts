@@ -221,7 +221,7 @@ export class FileDisk implements Disk {
 
 /**
  * Converts the result of statfs to bytes. Blocks are counted in fragments (`frsize`). `bsize` is only the preferred
- * size of a transfer, and on virtiofs, NFS or ZFS it can be hundreds of times larger. Early releases of Node 24 report
+ * size of a transfer, and on virtiofs, NFS or ZFS it can be hundreds of times larger. Early releases of Node 26 report
  * no `frsize`. A total of 0 blocks means that the file system reports no size, as on ramfs, an unlimited tmpfs and many
  * FUSE file systems.
  */

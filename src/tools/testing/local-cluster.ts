@@ -12,7 +12,7 @@ import { createClient, type NodeResponse } from '../../clients/client/index.ts'
 import { clock, sleep } from '../../clients/client/time.ts'
 import { LocalNode } from './local-node.ts'
 import { reservePorts } from './port-blocks.ts'
-import { serverExecPath, serverScript } from './server-runtime.ts'
+import { serverScript } from './server-script.ts'
 import type { ClusterOptions, NodeRef, RestartOptions, TestCluster, TestNode } from './types.ts'
 
 const OPTIONS = ['nodes', 'args', 'env', 'memory', 'timeoutMs', 'execPath', 'token', 'ca']
@@ -69,7 +69,7 @@ export class LocalCluster implements TestCluster {
 
   private constructor(options: ClusterOptions) {
     this.#options = options
-    this.#execPath = options.execPath ?? serverExecPath()
+    this.#execPath = options.execPath ?? process.execPath
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS
     this.#script = serverScript()
     this.directory = mkdtempSync(join(tmpdir(), 'quorate-test-'))

@@ -37,7 +37,7 @@ export interface ClusterOptions {
   readonly memory?: boolean | undefined
   /** How long a start, a partition or a heal may take, in milliseconds. Default: 60,000. */
   readonly timeoutMs?: number | undefined
-  /** The Node.js executable that runs the nodes. Default: this process's, or the `node` package's if this is too old. */
+  /** The Node.js executable that runs the nodes. Default: this process's. */
   readonly execPath?: string | undefined
   /** An admin token, if `args` turn on authentication. */
   readonly token?: string | undefined

@@ -6,7 +6,6 @@ import { describe, expect, test, vi } from 'vitest'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { QuorateStore } from '../../../src/clients/adapters/session.ts'
 import quorateDriver from '../../../src/clients/adapters/unstorage.ts'
-import { deferred } from '../../../src/clients/client/deferred.ts'
 import type { Bucket } from '../../../src/clients/client/index.ts'
 import { serve } from '../client/served-node.ts'
 
@@ -59,7 +58,7 @@ describe('sessions', () => {
     const served = await serve()
     const store = new QuorateStore({ client: served.admin })
     await store.set('id', sessionOf('ann'))
-    const token = deferred<string>()
+    const token = Promise.withResolvers<string>()
     const save: unknown = new QuorateStore({ client: served.client({ token: () => token.promise }) }).destroy('id')
     const read: unknown = store.get('id')
     expect(await store.get('other')).toBeNull()
@@ -70,7 +69,7 @@ describe('sessions', () => {
 
   test('a read or save waits for earlier saves only until its timeout', async () => {
     const served = await serve()
-    const token = deferred<string>()
+    const token = Promise.withResolvers<string>()
     const stuck: unknown = new QuorateStore({ client: served.client({ token: () => token.promise }) }).set('late', {})
     const store = new QuorateStore({ client: served.client({ timeout: 50 }) })
     const session = sessionOf('ann')

@@ -10,7 +10,7 @@ import { startCluster } from 'quorate/testing'
 import quorateDriver from 'quorate/unstorage'
 
 async function main(): Promise<void> {
-  await using cluster = await startCluster({ nodes: 1, execPath: process.argv[2] })
+  await using cluster = await startCluster({ nodes: 1 })
   await using db = await connect(cluster.urls)
   const carts: SiblingsBucket<string[]> = await db.siblings('carts')
   await carts.set('alice', ['client'])

@@ -98,9 +98,9 @@ async function newProject(name: string, ...packages: string[]): Promise<string> 
 }
 
 /** Resolves with the executable. The name of its package follows this pattern only on Linux. */
-async function installNode(versionMin: string): Promise<string> {
+async function installNode(version: string): Promise<string> {
   const binaries = `node-linux-${process.arch}`
-  const project = await newProject(`node-${versionMin}`, `${binaries}@^${versionMin}`)
+  const project = await newProject(`node-${version}`, `${binaries}@${version}`)
   return join(project, 'node_modules', binaries, 'bin/node')
 }
 
@@ -363,24 +363,10 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     })
 
   if (IS_RELEASE)
-    it.runIf(process.platform === 'linux')('say on Node 20 that a test cluster needs a newer Node', async () => {
-      const node20 = await installNode('20.19.0')
-      const program = "import('quorate/testing').then(({ startCluster }) => startCluster())"
-      await expect(run(project, node20, '-e', program)).rejects.toThrow(/needs Node [\d.]+ or newer/)
-    })
-
-  if (IS_RELEASE)
-    it.runIf(process.platform === 'linux')('run on Node 22, where the server says that it needs Node 24', async () => {
-      const node22 = await installNode('22.19.0')
+    it.runIf(process.platform === 'linux')('run on the oldest Node that the package allows', async () => {
+      const node = await installNode(manifest.engines.node.replace('>=', ''))
       expect(await compile({ 'main.mts': EVERY_ENTRY_POINT, 'main.cts': EVERY_ENTRY_POINT })).toBe('')
-      expect(await run(project, node22, 'main.cjs', process.execPath)).toBe(OUTPUT)
-      await expect(run(project, node22, 'main.mjs')).rejects.toThrow('a Quorate node needs Node 24 or newer')
-      await expect(run(project, node22, 'node_modules/.bin/quorate', 'start')).rejects.toThrow('needs Node 24 or newer')
-      // This stands for the package `node`, which the message recommends.
-      mkdirSync(join(project, 'node_modules/node/bin'), { recursive: true })
-      writeFileSync(join(project, 'node_modules/node/package.json'), JSON.stringify({ version: process.versions.node }))
-      symlinkSync(process.execPath, join(project, 'node_modules/node/bin/node'))
-      expect(await run(project, node22, 'main.mjs')).toBe(OUTPUT)
+      for (const program of PROGRAMS) expect(await run(project, node, program)).toBe(OUTPUT)
     })
 
   it('load nothing of the server', async () => {

@@ -1,4 +1,4 @@
-// What the lock file must hold, so that a clone installs from any registry on any Node, and its tarball installs on any system.
+// What the lock file must hold, so that a clone installs from any registry, and its tarball installs on any system.
 
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
@@ -13,14 +13,6 @@ const checkAddon = (cwd: string) => spawnSync(process.execPath, [SCRIPT], { cwd,
 
 test('the lock file names no registry', () => {
   expect(Object.entries(lock.packages).filter(([, locked]) => 'resolved' in locked)).toEqual([])
-})
-
-test('no optional package has a condition for which the npm of an older Node would leave it out', () => {
-  const limited = Object.entries(lock.packages).flatMap(([path, locked]) => {
-    const needsGlibc = 'libc' in locked && locked.libc.includes('glibc')
-    return 'optional' in locked && ('engines' in locked || needsGlibc) ? [path] : []
-  })
-  expect(limited, 'run "node scripts/build/optional-packages.js"').toEqual([])
 })
 
 test('an alias only adds a major version to the name of its package', () => {

@@ -11,10 +11,9 @@ const MIB = 1 << 20
 const ENGINE_FLAGS = resolve(import.meta.dirname, '../../../src/tools/cli/startup/engine-flags.ts')
 
 /** Allocates 400 MiB in buffers of 512 KiB, of which the latest `kept` stay alive. */
-function collections(setUp: string, kept: number, v8: string = process.versions.v8): string[] {
+function collections(setUp: string, kept: number): string[] {
   const program = `
     import { setImmediate as turn } from 'node:timers/promises'
-    Object.defineProperty(process.versions, 'v8', { value: '${v8}' })
     const { allowGarbage, collectGarbage, tuneEngine } = await import(${JSON.stringify(ENGINE_FLAGS)})
     ${setUp}
     collectGarbage()
@@ -40,9 +39,9 @@ it('frees buffers that die young without major collections', () => {
   expect(majorCollections('tuneEngine()', 1)).toBeLessThanOrEqual(1)
 })
 
-it('starts young collections itself on a V8 that has no flag for them', () => {
+it('starts young collections itself', () => {
   // V8 gives `testing` as the reason for a collection that the program has asked for.
-  const requested = collections('tuneEngine()', 1, '14.1').filter((line) => /Scavenge.*testing/.test(line))
+  const requested = collections('tuneEngine()', 1).filter((line) => /Scavenge.*testing/.test(line))
   expect(requested).not.toEqual([])
 })
 

@@ -8,7 +8,6 @@
 import { shownKey } from '../arguments.ts'
 import { atRevision, combined, optionsOf, type Part, partsOf, sendFor } from './combined-writes.ts'
 import { afterConflict } from './conflict-backoff.ts'
-import { deferred } from '../deferred.ts'
 import { isConflict } from '../errors/errors.ts'
 import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
@@ -35,7 +34,7 @@ export function updateCombiner(session: Session): Combiner {
     const jobs = partsOf(waiting, () => true).map(({ job }) => job)
     if (jobs.length < 2) return
     const { call } = jobs[0] as QueuedJob
-    const ended = deferred<void>()
+    const ended = Promise.withResolvers<void>()
     try {
       for (let retries = 0; ; retries++) {
         const startedAt = clock.now()

@@ -8,7 +8,6 @@
 import { shownKey } from '../arguments.ts'
 import { onAbort } from '../abort.ts'
 import type { Call } from '../routing/call.ts'
-import { deferred } from '../deferred.ts'
 import { AbortError, ClosedError, InvalidRequestError, isConflict } from '../errors/errors.ts'
 import { sendLeaseRequest } from '../keys/key-operations.ts'
 import {
@@ -102,7 +101,7 @@ export class Computations {
 
   /** Gives computations a moment to store their values, and releases the leases of the others. */
   async close(): Promise<void> {
-    const late = deferred<boolean>()
+    const late = Promise.withResolvers<boolean>()
     const timer = setTimeout(late.resolve, CLOSE_GRACE_MS, true)
     // Wait in a loop, because a flight may start a background refresh before it ends.
     for (let isLate = false; this.#running.size > 0 && !isLate;)

@@ -6,7 +6,6 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { deferred } from '../../../clients/client/deferred.ts'
 import { clearTimeout, setTimeout } from '../../../clients/client/time.ts'
 import { escapeText } from '../../command/text.ts'
 import { onLines } from './log-lines.ts'
@@ -108,7 +107,7 @@ export class ChildNode {
 
   /** Resolves with the URL in the ready line. On failure, the error holds the end of the log. */
   async readyWithin(timeoutMs: number): Promise<string> {
-    const late = deferred<never>()
+    const late = Promise.withResolvers<never>()
     const timer = setTimeout(
       late.reject,
       timeoutMs,

@@ -15,7 +15,7 @@ export function tuneEngine(): void {
   setFlagsFromString('--no-allocation-site-pretenuring')
   setFlagsFromString('--retain-maps-for-n-gc=100')
   allowGarbage(0, 0)
-  if (!HAS_YOUNG_BUFFERS_FLAG) watchYoungBuffers()
+  watchYoungBuffers()
 }
 
 /**
@@ -32,8 +32,6 @@ const YOUNG_BUFFERS = { share: 1 / 4, mibMin: 4, mibMax: 16 }
 const GROWTH_PERCENT = { min: 25, max: 200 }
 const MIB = 1 << 20
 
-/** V8 14, which came with Node 25, has no flag that limits young buffers, and prints an error for an unknown one. */
-const HAS_YOUNG_BUFFERS_FLAG = Number.parseInt(process.versions.v8, 10) < 14
 const POLL_MS = { min: 2, max: 128 }
 
 interface GarbageLimits {
@@ -50,21 +48,21 @@ export function garbageLimits(bytes: number, heapBytes: number): GarbageLimits {
   return { growthPercent, youngBuffersMib: Math.min(YOUNG_BUFFERS.mibMax, Math.max(YOUNG_BUFFERS.mibMin, shareMib)) }
 }
 
-let flagsInForce: readonly string[] = []
+let growthPercentInForce: number | null = null
 let youngBytesMax = Infinity
 
 /** Applies `garbageLimits`. V8 reads the growth at the end of each major collection. */
 export function allowGarbage(bytes: number, heapBytes: number): void {
   const { growthPercent, youngBuffersMib } = garbageLimits(bytes, heapBytes)
-  const flags = [`--heap-growing-percent=${growthPercent}`]
-  // The limit on young buffers is twice this capacity. The size of the young generation is fixed when the process starts.
-  if (HAS_YOUNG_BUFFERS_FLAG) flags.push(`--scavenger-max-new-space-capacity-mb=${Math.floor(youngBuffersMib / 2)}`)
-  else youngBytesMax = youngBuffersMib * MIB
-  for (const flag of flags) if (!flagsInForce.includes(flag)) setFlagsFromString(flag)
-  flagsInForce = flags
+  youngBytesMax = youngBuffersMib * MIB
+  if (growthPercent !== growthPercentInForce) setFlagsFromString(`--heap-growing-percent=${growthPercent}`)
+  growthPercentInForce = growthPercent
 }
 
-/** Starts a young collection whenever buffers have grown by their limit. It looks less often while they hardly grow. */
+/**
+ * Starts a young collection whenever buffers have grown by their limit, for which V8 has no flag. It looks less often
+ * while they hardly grow.
+ */
 function watchYoungBuffers(): void {
   let baseBytes = Infinity
   let lastBytes = 0

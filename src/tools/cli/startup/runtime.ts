@@ -2,8 +2,7 @@
 // the compile cache and the debugger. The user's own settings take precedence.
 
 import { accessSync, constants, mkdirSync, statSync } from 'node:fs'
-// `quorate/testing` loads this file on older releases of Node, where a named import of a newer function fails.
-import nodeModule from 'node:module'
+import { enableCompileCache } from 'node:module'
 import { join } from 'node:path'
 
 /**
@@ -95,7 +94,7 @@ export function useCompileCache(): void {
   try {
     if (statSync(root).uid !== process.geteuid?.()) return
     mkdirSync(folder, { recursive: true, mode: 0o700 })
-    nodeModule.enableCompileCache(folder)
+    enableCompileCache(folder)
   } catch {
     // A read-only package only starts more slowly.
   }
