@@ -29,10 +29,14 @@ const DEFAULTS: Defaults = {
   limits: HTTP_LIMITS,
 }
 
+function bigIntAsNumber(_name: string, value: unknown): unknown {
+  return typeof value === 'bigint' ? Number(value) : value
+}
+
 function encode(isPacked: boolean, ops: readonly unknown[]): Buffer {
   return Buffer.concat([
     Buffer.of(Number(isPacked)),
-    isPacked ? packr.pack({ ops }) : Buffer.from(JSON.stringify({ ops })),
+    isPacked ? packr.pack({ ops }) : Buffer.from(JSON.stringify({ ops }, bigIntAsNumber)),
   ])
 }
 

@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import { createConnection } from 'node:net'
+import { isDeepStrictEqual } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { brotliCompressSync, deflateRawSync, gunzipSync, gzipSync } from 'node:zlib'
 import { pack, unpack } from 'msgpackr'
@@ -85,7 +86,7 @@ async function readings(bucket: Bucket<unknown>, key: string): Promise<unknown[]
     ...(bucket.name === 'atomic' ? [bucket.transaction((tx) => tx.get(key))] : []),
   ]
   const results = await Promise.all(reads.map(settled))
-  return [...new Map(results.map((result) => [serialize(result).toString('hex'), result])).values()]
+  return results.filter((result, at) => results.findIndex((other) => isDeepStrictEqual(other, result)) === at)
 }
 
 async function put(key: string, body: string | Uint8Array, type: string, encoding?: string): Promise<void> {

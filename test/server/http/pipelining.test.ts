@@ -4,6 +4,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { IncomingRequest } from '../../../src/server/http/connections/incoming-request.ts'
 import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
 import { slowDown, startNode, type TestNode } from './in-memory-node.ts'
@@ -195,26 +196,23 @@ test('the server stops reading complete requests with bodies that arrive one by 
 })
 
 describe('one connection cannot monopolize a turn of the event loop', () => {
-  /** Records the turn in which each response finishes, and the most bytes that were read in one turn. */
-  function watchTurns(): { answered: number[]; bytesMax: number } {
-    const seen = { answered: [] as number[], bytesMax: 0 }
+  /** Records the turn in which each response finishes, and the most chunks of bodies that were delivered in one turn. */
+  function watchTurns(): { answered: number[]; chunksMax: number } {
+    const seen = { answered: [] as number[], chunksMax: 0 }
     let turn = 0
-    let accepted: Socket | undefined
-    let bytesRead = 0
+    const push = vi.spyOn(IncomingRequest.prototype, 'push')
     const tick = (): void => {
       turn++
-      seen.bytesMax = Math.max(seen.bytesMax, (accepted?.bytesRead ?? 0) - bytesRead)
-      bytesRead = accepted?.bytesRead ?? 0
+      seen.chunksMax = Math.max(seen.chunksMax, push.mock.calls.length)
+      push.mockClear()
       ticking = setImmediate(tick)
     }
     let ticking = setImmediate(tick)
-    const onSocket = (message: unknown): void => void (accepted = (message as { socket: Socket }).socket)
     const onAnswer = (): void => void seen.answered.push(turn)
-    subscribe('net.server.socket', onSocket)
     subscribe('http.server.response.finish', onAnswer)
     onTestFinished(() => {
       clearImmediate(ticking)
-      unsubscribe('net.server.socket', onSocket)
+      push.mockRestore()
       unsubscribe('http.server.response.finish', onAnswer)
     })
     return seen
@@ -241,6 +239,8 @@ describe('one connection cannot monopolize a turn of the event loop', () => {
     const head = `${start} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n`
     const { text } = await client(`${head}${'1\r\na\r\n'.repeat(250_000)}0\r\n\r\n${get('k')}`)
     await expect.poll(() => statuses(text()), { timeout: 20_000 }).toEqual(expected)
-    expect(seen.bytesMax).toBeLessThanOrEqual(64 << 10)
+    // One read from the socket has 64 KiB, and a chunk takes six bytes.
+    expect(seen.chunksMax).toBeGreaterThan(0)
+    expect(seen.chunksMax).toBeLessThanOrEqual(Math.ceil((64 << 10) / 6) + 1)
   })
 })

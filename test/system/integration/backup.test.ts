@@ -8,6 +8,7 @@ import { createWriteStream, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { PassThrough, Transform } from 'node:stream'
+import * as consumers from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { deflateSync } from 'node:zlib'
 import { afterAll, beforeAll, expect, test } from 'vitest'
@@ -150,7 +151,7 @@ test(
     stdout.end()
     isOver = true
     await Promise.all([saved, load])
-    expect([status, doomed.running], String(stderr.read())).toEqual([0, false])
+    expect([status, doomed.running], await consumers.text(stderr.end())).toEqual([0, false])
 
     const { url } = await servedNode()
     await until('the brief value has expired', () => Date.now() > briefUntil, WITHIN_MS)

@@ -1,6 +1,7 @@
 // Runs a command whose output goes to a pipe with a slow reader.
 
 import { PassThrough, Writable } from 'node:stream'
+import { text } from 'node:stream/consumers'
 import { run } from '../../../src/tools/cli/program.ts'
 
 /** The reader takes the first chunk only when `stall` has finished. */
@@ -20,5 +21,5 @@ export async function runPiped(
   const stderr = new PassThrough({ highWaterMark: 1 << 20 })
   const status = await run(argv, { env: {}, stdin: new PassThrough(), stdout, stderr })
   await stalled
-  return { status, stdout: Buffer.concat(chunks), stderr: String(stderr.read() ?? '') }
+  return { status, stdout: Buffer.concat(chunks), stderr: await text(stderr.end()) }
 }

@@ -3,6 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
+import * as consumers from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { afterAll, afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { createHttpServer } from '../../../src/server/http/server.ts'
@@ -84,7 +85,7 @@ async function pruneAfter(meanwhile: () => unknown): Promise<Ran> {
   await expect.poll(() => stderr).toContain('[y/N]')
   await meanwhile()
   io.stdin.end('y\n')
-  return { status: await running, stdout: String(io.stdout.read()), stderr }
+  return { status: await running, stdout: await consumers.text(io.stdout.end()), stderr }
 }
 
 test.each([

@@ -8,7 +8,7 @@ import type { Refusal } from '../errors/problems.ts'
 
 /**
  * The chunks of a body that are parsed before other work gets a turn of the event loop. A chunk costs microseconds even
- * if it has one byte, and Node would parse 300,000 of them in one turn.
+ * if it has one byte, and early releases of Node 26, which do not join small chunks, would deliver 300,000 in one turn.
  */
 const CHUNKS_PER_TURN = 1024
 

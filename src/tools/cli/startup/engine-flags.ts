@@ -19,10 +19,9 @@ export function tuneEngine(): void {
 }
 
 /**
- * V8 starts a major collection once buffers and promoted objects together have grown by 8 MiB, but by default lets
- * young buffers reach 64 MiB before it starts a young collection. Buffers that die young, such as every read from a
- * socket, would then be freed by major collections, which cost fifty times as much. So young buffers get a share of the
- * allowed growth, within these bounds.
+ * V8 lets young buffers reach 64 MiB before it starts a young collection. Buffers that die young, such as every read
+ * from a socket, would hold that much memory, and count towards the growth that starts a major collection. So young
+ * buffers get a share of the allowed growth, within these bounds.
  */
 const YOUNG_BUFFERS = { share: 1 / 4, mibMin: 4, mibMax: 16 }
 /**
