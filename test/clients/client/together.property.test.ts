@@ -319,14 +319,14 @@ function times<T>(length: number, make: (at: number) => T): T[] {
 /** Returns once the client knows what the node can combine. `sent` has the writes from then on. */
 async function startBusy(opener: Opener) {
   const proxy = { deliver: DELIVERIES.once as Delivery, sent: [] as Parameters<Delivery>[1][number][] }
-  const { direct, proxied } = await start((forward, ops) => {
+  const { clock, direct, proxied } = await start((forward, ops) => {
     proxy.sent.push(...ops)
     return proxy.deliver(forward, ops)
   })
   await direct[opener](opener)
   const together = proxied.bucket<unknown>(opener)
   await together.get('k')
-  return { proxy, together, alone: direct.bucket<unknown>(opener) }
+  return { clock, proxy, together, alone: direct.bucket<unknown>(opener) }
 }
 
 /** The context in the result of a change of a set or map. Undefined for any other result. */
@@ -338,7 +338,7 @@ describe('calls on a busy key', () => {
   const OPENERS = Object.keys(KEY_CALLS) as Opener[]
 
   test.for(OPENERS)('equal the same calls alone, in %s', { timeout: 180_000 }, async (opener) => {
-    const { proxy, together, alone } = await startBusy(opener)
+    const { clock, proxy, together, alone } = await startBusy(opener)
     const rarely = <T>(usual: T, ...others: T[]) =>
       fc.oneof({ arbitrary: fc.constant(usual), weight: 6 }, fc.constantFrom(...others))
     const series = fc.record({
@@ -362,6 +362,8 @@ describe('calls on a busy key', () => {
       deliveries,
       fc.constantFrom(false, false, true),
       async (given, plan, isNearLimit) => {
+        // Under a stopped clock, the counter in the timestamps would carry into the next millisecond after many cases.
+        clock.nowMs += 1000
         const callsOn = async (bucket: Bucket<unknown>) => {
           const key = `k${++cases}`
           await FILL[opener](alone, key, isNearLimit)
