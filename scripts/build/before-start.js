@@ -1,4 +1,4 @@
-// Stops `npm start` with the cause where the shell or Node would fail with an obscure error.
+// Tells the user why `npm start` cannot work, before the shell or Node fails with an obscure error.
 /// <reference types="node" />
 
 import { existsSync } from 'node:fs'

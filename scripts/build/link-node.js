@@ -7,7 +7,7 @@ import { existsSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 const commands = new URL('../../node_modules/.bin/', import.meta.url)
 const link = new URL('node', commands)
 
-// An install without the development tools is not for work in the clone, and a link needs privileges on Windows.
+// A production install, which lacks `tsc`, needs no link. On Windows, creating one needs privileges.
 if (existsSync(new URL('tsc', commands)) && process.platform !== 'win32') {
   const target = realpathSync(process.execPath)
   rmSync(link, { force: true })

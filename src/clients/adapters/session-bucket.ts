@@ -160,7 +160,10 @@ export class SessionBucket {
     this.#saving.delete(id)
   }
 
-  /** Replaces all siblings with their merge with `records`, and returns it. Beside a marker, it renews that and returns null. */
+  /**
+   * Replaces all siblings with their merge with `records`, and returns that merge. If the session is destroyed, it
+   * writes a fresh marker instead and returns null.
+   */
   async #merge(id: string, records: readonly SessionRecord[]): Promise<SessionRecord | null> {
     for (let attempt = 1; ; attempt++) {
       const state = await this.#read(id)

@@ -6,7 +6,7 @@
 // last-write-wins registers (Shapiro et al., 2011): the result does not depend on order or repetition.
 //
 // @fastify/session regenerates a session under the same id, and names the new generation in a field. Only records of
-// the latest generation merge, or a request from before a login could write into the session after it.
+// the latest generation merge. Otherwise a request that began before a login could write into the new session.
 
 import { isRecord } from '../client/operations.ts'
 
