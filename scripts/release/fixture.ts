@@ -4,11 +4,12 @@
 // node keeps format 5. From level 3 on, the nodes are stopped with the locks of unfinished transactions. From level 4
 // on, a second backup reads those locks from a snapshot, and the cluster's member table has a cancelled replacement.
 // From level 7 on, there is a differential backup with its base, and a narrowed context. From level 8 on, there are
-// first attempts of fenced writes.
+// first attempts of fenced writes. From level 10 on, there are keys that a client has updated with conditions.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { numberedKeyOf } from '../../src/dynamo/coordinator/write/idempotency.ts'
 import { narrowedContexts } from '../../src/support/narrowed-context.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { type Answer, type CallOptions, jsonBody, kvPath } from '../harness/http-client.ts'
@@ -339,6 +340,8 @@ class Recorder {
       this.#fencedPuts.push(put)
     }
 
+    if (this.#level >= 10) for (const bucket of ['samples', 'latest']) await this.#update(at('updated', bucket))
+
     for (const value of ['loses', 'wins']) await this.#put(at('lww', 'latest'), value)
     await this.#put(at('lease', 'leases'), 'held')
     if (prefix !== 'hinted') await this.#put(at('pair', 'pairs'), 'twice', { 'quorate-w': 'all' })
@@ -348,6 +351,17 @@ class Recorder {
     )
     for (const path of paths) this.#paths.add(path)
     this.#retries.push(...retries)
+  }
+
+  /** Writes as the client's `update` does, which leaves a token tombstone for each value that it replaces. */
+  async #update(path: string): Promise<void> {
+    let condition: Record<string, string> = { 'if-none-match': '*' }
+    for (let number = 1; number <= 3; number++) {
+      const idempotencyKey = numberedKeyOf({ client: 'fedcba9876543210', number, floor: number })
+      const headers = { ...condition, 'quorate-context': 'latest', 'idempotency-key': idempotencyKey }
+      const answer = await this.#put(path, String(number), headers)
+      condition = { 'if-match': answer.headers['etag'] ?? '' }
+    }
   }
 
   async #follow(standbyArchive: string): Promise<Follower[]> {

@@ -58,6 +58,8 @@ export async function probeModes(probe: NodeProbe): Promise<void> {
   await send('cache: get a negative entry', 'GET /v1/kv/cache/negative', { 'quorate-lease': '60s' })
 
   await send('put an encoded value', 'PUT /v1/kv/lww/gzip', { 'content-encoding': 'gzip' }, gzipSync('value'))
+  const inAnHour = new Date(Date.now() + 3_600_000).toISOString()
+  await send('put with an expiry', 'PUT /v1/kv/lww/expiring', { 'quorate-expires': inAnHour }, 'value')
   await send('get a range', 'GET /v1/kv/lww/gzip', { range: 'bytes=0-1' })
   await send('get a range beyond the end', 'GET /v1/kv/lww/gzip', { range: 'bytes=999-' })
   for (const value of ['a', 'b']) await send('put one of two siblings', 'PUT /v1/kv/sessions/two', {}, value)
@@ -96,6 +98,7 @@ export async function probeModeCommands(probe: NodeProbe, folder: string): Promi
     'lock atomic cli --ttl 60s --timeout 60s -- $NODE --version',
     'hot-keys --json',
     'callers --json',
+    'hints --json',
     'bucket --all --json',
     'export --bucket lww $EXPORT --json',
     'import $EXPORT --bucket imported --json',
