@@ -15,7 +15,7 @@ else if (!names.includes(name)) {
   process.exitCode = 2
 } else {
   const file = join(import.meta.dirname, `${name}.ts`)
-  const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', file, ...args], { stdio: 'inherit' })
+  const child = spawn(process.execPath, [file, ...args], { stdio: 'inherit' })
   // The terminal sends Ctrl-C to the child too, so ignore it here and let the child clean up.
   process.on('SIGINT', () => {}).on('SIGTERM', () => child.kill('SIGTERM'))
   child.once('exit', (code) => {

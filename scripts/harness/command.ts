@@ -5,10 +5,7 @@ import { promisify } from 'node:util'
 import type { NodeProcess } from './node-process.ts'
 
 const REPORT_USAGE = 'process.on("exit", () => process.stdout.write(JSON.stringify(process.resourceUsage())))'
-const RUNTIME = [
-  '--disable-warning=ExperimentalWarning',
-  `--import=data:text/javascript,${encodeURIComponent(REPORT_USAGE)}`,
-]
+const RUNTIME = [`--import=data:text/javascript,${encodeURIComponent(REPORT_USAGE)}`]
 
 export interface CommandResult {
   /** The counters that the command prints, and its `seconds`, which exclude the start of its process. */

@@ -9,12 +9,7 @@ import { useCompileCache } from '../../src/tools/cli/startup/runtime.ts'
  * A simulation allocates much and keeps little, so a large young generation saves collections. Every core has a worker,
  * so helper threads only add overhead, as does optimizing the many functions that are merely warm.
  */
-const PROCESS_FLAGS = [
-  '--min-semi-space-size=64',
-  '--single-threaded-gc',
-  '--invocation-count-for-turbofan=30000',
-  '--disable-warning=ExperimentalWarning',
-]
+const PROCESS_FLAGS = ['--min-semi-space-size=64', '--single-threaded-gc', '--invocation-count-for-turbofan=30000']
 const THREAD_HEAP_MIB_MAX = 1024
 const IDLE_MS_MAX = 600_000
 const EXIT_MS_MAX = 60_000

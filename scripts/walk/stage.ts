@@ -72,7 +72,7 @@ export class Stage {
 }
 
 function npmScript(basePort: number): string {
-  const quorate = `exec '${process.execPath}' --disable-warning=ExperimentalWarning '${MAIN}'`
+  const quorate = `exec '${process.execPath}' '${MAIN}'`
   const dev = `${quorate} dev --base-port ${basePort} --ready-within 150`
   return `#!/bin/sh
 case "$*" in

@@ -17,7 +17,7 @@ export interface Planning {
 export function scriptStep(name: string, args: readonly string[], inputs: Step['inputs'], minutes: number): Step {
   return {
     name,
-    command: ['node', '--disable-warning=ExperimentalWarning', ...args],
+    command: ['node', ...args],
     inputs: inputs === 'checkout' ? inputs : [...COMMON_INPUTS, ...inputs],
     minutes,
     // A deadline only has to end a hang, so it leaves room for a much slower machine.

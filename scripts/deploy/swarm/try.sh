@@ -136,7 +136,7 @@ form() {
 start_load() {
   QUORATE_TOKEN=$load_token docker run -d --name quorate-load --no-healthcheck --network quorate -e QUORATE_TOKEN -e QUORATE_URL="$1" \
     -e KEY_PREFIX="$2" -e QUORATE_TLS_CA="$(cat "$QUORATE_CREDENTIALS/ca.pem")" --entrypoint node quorate:try \
-    --disable-warning=ExperimentalWarning --input-type=module-typescript -e "$(cat load.ts)" >/dev/null
+    --input-type=module-typescript -e "$(cat load.ts)" >/dev/null
 }
 
 check_load() {

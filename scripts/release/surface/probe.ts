@@ -26,7 +26,7 @@ export function runCommand(
   return new Promise((done) => {
     const child = execFile(
       process.execPath,
-      ['--disable-warning=ExperimentalWarning', main, ...args],
+      [main, ...args],
       { env: { ...WITHOUT_SETTINGS, ...env }, timeout: COMMAND_WITHIN_MS },
       (_error, stdout) => done({ status: child.exitCode, stdout }),
     )

@@ -14,7 +14,7 @@ export async function runCloneScript(path: string, args: readonly string[], io: 
   // Node ignores a short write to a file on stdout, so output for a file is relayed through this process, which checks
   // it.
   const isFile = io.stdout.fd !== undefined && !(io.stdout instanceof Socket)
-  const flags = ['--disable-warning=ExperimentalWarning', '--disable-sigusr1']
+  const flags = ['--disable-sigusr1']
   const child = spawn(process.execPath, [...flags, file, ...args], {
     env: environmentForScripts(),
     stdio: ['inherit', isFile ? 'pipe' : 'inherit', 'inherit'],

@@ -50,7 +50,7 @@ function quorate(...args: string[]): {
   exited: Promise<number | null>
 } {
   const main = join(ROOT, 'src/main.ts')
-  const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', main, ...args], {
+  const child = spawn(process.execPath, [main, ...args], {
     cwd: newFolder(),
     stdio: ['ignore', 'pipe', 'pipe'],
   })

@@ -39,7 +39,7 @@ const INSTALL = String.raw`
   cd usr/local/bin
   touch node prometheus
   cp "$CHECKOUT/test/system/integration/systemctl.sh" systemctl
-  printf '%s\n' '#!/bin/sh' 'exec node --disable-warning=ExperimentalWarning /opt/checkout/src/main.ts "$@"' >quorate
+  printf '%s\n' '#!/bin/sh' 'exec node /opt/checkout/src/main.ts "$@"' >quorate
   printf '%s\n' '#!/bin/sh' 'exec cp "$1" "$2" "$MACHINES/$(echo "$3" | tr -d :)"' >scp
   chmod +x *
 `

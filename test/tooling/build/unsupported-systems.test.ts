@@ -13,10 +13,7 @@ const ON_WINDOWS = "Object.defineProperty(process, 'platform', { value: 'win32' 
 const WINDOWS = "Quorate's server does not support Windows; run it in WSL or in Docker.\n"
 
 function run(preload: string, args: string[], cwd = PROJECT) {
-  const flags = [
-    `--import=data:text/javascript,${encodeURIComponent(preload)}`,
-    '--disable-warning=ExperimentalWarning',
-  ]
+  const flags = [`--import=data:text/javascript,${encodeURIComponent(preload)}`]
   return spawnSync(process.execPath, [...flags, ...args], { cwd, env: {}, encoding: 'utf8' })
 }
 

@@ -12,7 +12,7 @@ const TIMEOUT_MS = 240_000
 const hasRelease = whyUnavailable(releaseOf().commit) === null
 
 function explore(...args: string[]) {
-  const command = ['--disable-warning=ExperimentalWarning', 'scripts/explore/run.ts', ...args]
+  const command = ['scripts/explore/run.ts', ...args]
   return spawnSync(process.execPath, command, { env: withCompileCache(), encoding: 'utf8', timeout: TIMEOUT_MS })
 }
 

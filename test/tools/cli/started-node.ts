@@ -13,7 +13,6 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { ChildNode, withoutSettings } from '../../../src/tools/cli/processes/child-node.ts'
 
 export const WITHIN_MS = 60_000
-const QUIET = '--disable-warning=ExperimentalWarning'
 /** Nodes take these in turn, so a restarted node has other ports. No test runs more nodes at a time. */
 const PORTS = await freePorts(8)
 let started = 0
@@ -40,7 +39,7 @@ export class StartedNode {
       value === true ? `--${flag}` : `--${flag}=${value}`,
     )
     const startedBy = ['sh', '-c', `${before}\nexec "$@"`, 'sh']
-    const plan = { name: all.name, args, logFile: devNull, startedBy, runtimeFlags: [QUIET], isStandalone: true }
+    const plan = { name: all.name, args, logFile: devNull, startedBy, isStandalone: true }
     this.#node = new ChildNode(plan, withoutSettings(), (line) => (this.stderr += `${line}\n`))
     this.child = this.#node.child as StartedNode['child']
     this.child.stdout.on('data', (data: Buffer) => (this.stdout += data.toString()))

@@ -26,7 +26,6 @@ const SERVER_FLAGS: readonly string[] = [
   '--no-memory-reducer',
   '--invocation-count-for-turbofan=800',
   '--minimum-invocations-after-ic-update=200',
-  '--disable-warning=ExperimentalWarning',
   '--disable-sigusr1',
 ]
 
