@@ -23,7 +23,7 @@ export interface KeyOption {
   readonly field?: string | undefined
   readonly operations: readonly OperationName[]
   /** How the client checks and spells a value. Without a kind, it sends the value as it is. */
-  readonly kind?: 'level' | 'flag' | 'ttl' | 'milliseconds' | 'quoted' | 'etag' | undefined
+  readonly kind?: 'level' | 'flag' | 'ttl' | 'milliseconds' | 'time' | 'quoted' | 'etag' | undefined
   /** Whether the client's calls take an option of this name, and pass it on unchanged. It then needs a header. */
   readonly isCallOption?: boolean | undefined
   /**
@@ -90,7 +90,13 @@ export const KEY_OPTIONS = {
     kind: 'ttl',
     sharing: 'with the value',
   },
-  expiresAtMs: { header: 'quorate-expires', field: 'expiresAt', operations: EXPIRING, sharing: 'with the value' },
+  expiresAtMs: {
+    header: 'quorate-expires',
+    field: 'expiresAt',
+    operations: EXPIRING,
+    kind: 'time',
+    sharing: 'with the value',
+  },
   idempotencyKey: { header: 'idempotency-key', field: 'idempotencyKey', operations: WRITE, kind: 'quoted' },
   retryAgeMs: { header: 'quorate-retry-age', field: 'retryAge', operations: WRITE },
   hedgeGeneration: {

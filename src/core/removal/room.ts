@@ -28,7 +28,7 @@ export interface MemberRoom {
   readonly memory: Room
   /** Null without a disk, or if its size is unknown. */
   readonly disk: Room | null
-  /** The `dataBytes` of each resource, by replication factor. A member of release 0.10.0 does not report them. */
+  /** The `dataBytes` of each resource, by replication factor. A member reports them only if it is asked. */
   readonly sizes?: readonly Readonly<Record<'n' | Resource, number>>[] | undefined
 }
 
@@ -94,21 +94,6 @@ function partitionSizes(facts: RoomFacts, moves: readonly Moves[], resource: Res
       if (count && reply?.sizes) sizes.set(name, (reply.sizes.find((one) => one.n === n)?.[resource] ?? 0) / count)
     }
     byFactor.set(n, sizes)
-  }
-  // A member that reports only its total is taken to have partitions like the others, and the rest in those of its
-  // smallest n, about which the others know least.
-  for (const [name, reply] of replies) {
-    const room = reply?.[resource]
-    if (!room || reply.sizes) continue
-    let restBytes = room.dataBytes
-    const held = moves.filter(({ owned }) => owned.get(name))
-    for (const { n, owned } of held.toReversed()) {
-      const sizes = byFactor.get(n) as PartitionSizes
-      const count = owned.get(name) as number
-      const bytes = n === held[0]?.n ? restBytes : Math.min(restBytes, count * meanOf([...sizes.values()]))
-      sizes.set(name, bytes / count)
-      restBytes -= bytes
-    }
   }
   return byFactor
 }

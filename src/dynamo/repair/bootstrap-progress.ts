@@ -1,9 +1,9 @@
 // Counts the partitions, keys and bytes received during a bootstrap, and estimates its rate. The counts stay readable
 // until the next bootstrap begins.
 
-import type { ProgressReply } from '../../support/protocol/status-messages.ts'
+import type { VitalsReply } from '../../support/protocol/vitals-messages.ts'
 
-type TransferRate = NonNullable<ProgressReply['pace']>
+type TransferRate = NonNullable<VitalsReply['progress']['pace']>
 
 interface Sample {
   readonly atMs: number

@@ -75,10 +75,9 @@ export class ClockReports {
       }
       if (entry.changedAt > since) changed.push({ partition, clock: clock && encodeDotSet(clock) })
     }
-    const reply = { type: 'clocks', series: series.id, sequence: series.sequence, changed } as const
-    if (!request.wantsRuns) return reply
     const { ended, current } = this.#runs
-    return { ...reply, runs: [...(request.series === series.id ? [] : ended), ...(current ? [current] : [])] }
+    const runs = [...(request.series === series.id ? [] : ended), ...(current ? [current] : [])]
+    return { type: 'clocks', series: series.id, sequence: series.sequence, changed, runs }
   }
 
   #seriesOf({ membersDigest, ring }: ClusterView, settings: BucketSettings): Series {

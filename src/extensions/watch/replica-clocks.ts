@@ -9,7 +9,6 @@
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet } from '../../core/causality/dot-set-bytes.ts'
-import type { FeatureSupport } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import type { Clock } from '../../support/ports/clock.ts'
@@ -20,7 +19,6 @@ import { SharedCalls } from './shared-calls.ts'
 export interface ReplicaClocksDeps {
   readonly clock: Clock
   readonly replicas: Pick<Replicas, 'request'>
-  readonly featureLevels: FeatureSupport
   readonly clocksHere: (request: ClocksRequest) => Promise<ClocksReply | { readonly type: 'refused' }>
   /** Returns a bucket's scope. Buckets of one scope share a table. */
   readonly scopeOf: (stored: string) => string
@@ -41,7 +39,7 @@ export class ClockTable {
   readonly series: string
   #sequence = 0
   readonly #entries = new Map<PartitionId, Entry>()
-  #runs: RunPosition[] | null = null
+  readonly #runs: RunPosition[] = []
 
   constructor(series: string) {
     this.series = series
@@ -51,8 +49,8 @@ export class ClockTable {
     return { series: this.series, sequence: this.#sequence }
   }
 
-  /** The runs, oldest first. Null if the member lacks `feedWatermarks`. */
-  get runs(): readonly RunPosition[] | null {
+  /** The runs, oldest first. */
+  get runs(): readonly RunPosition[] {
     return this.#runs
   }
 
@@ -70,7 +68,7 @@ export class ClockTable {
 
   /** Stores the reply's runs and clocks, unless a later reply has already arrived. */
   apply({ sequence, changed, runs }: ClocksReply): void {
-    if (runs !== undefined) this.#addRuns(runs)
+    this.#addRuns(runs)
     if (sequence <= this.#sequence) return
     for (const { partition, clock } of changed)
       this.#entries.set(partition, { partition, clock: clock && decodeDotSet(clock), sequence })
@@ -78,7 +76,7 @@ export class ClockTable {
   }
 
   #addRuns(runs: readonly RunPosition[]): void {
-    const known = (this.#runs ??= [])
+    const known = this.#runs
     for (const run of runs) {
       const last = known.at(-1)
       if (last === undefined || run.number > last.number) known.push(run)
@@ -101,7 +99,7 @@ export class ReplicaClocks {
 
   /** The member's clocks as of some moment after this call, or null if it refuses or does not answer. */
   current(member: string, view: ClusterView, stored: string, budgetMs: number): Promise<ClockTable | null> {
-    const { replicas, featureLevels, clocksHere, scopeOf } = this.#deps
+    const { replicas, clocksHere, scopeOf } = this.#deps
     const { membersDigest, self } = view
     if (membersDigest !== this.#membersDigest) this.#tables.clear()
     this.#membersDigest = membersDigest
@@ -109,12 +107,16 @@ export class ReplicaClocks {
     const name = `${member} ${scopeOf(stored)}`
     return this.#calls.run(`${member} ${stored} ${membersDigest} ${settingsVersion} ${budgetMs}`, async () => {
       const known = this.#tables.get(name)
-      const wantsRuns = featureLevels.supports(member, 'feedWatermarks')
-      // Only a reply that starts from nothing has the ended runs.
-      const base = wantsRuns && known?.runs === null ? undefined : known
-      const { series = '', sequence: since = 0 } = base?.version ?? {}
+      const { series = '', sequence: since = 0 } = known?.version ?? {}
       const configVersion = { membersDigest, settingsVersion }
-      const request: ClocksRequest = { type: 'clocks', bucket: stored, series, since, ...configVersion, wantsRuns }
+      const request: ClocksRequest = {
+        type: 'clocks',
+        bucket: stored,
+        series,
+        since,
+        ...configVersion,
+        wantsRuns: true,
+      }
       const reply = await (member === self ? clocksHere(request) : replicas.request(member, request, { budgetMs }))
       if (reply.type !== 'clocks') return null
       const table = known?.series === reply.series ? known : new ClockTable(reply.series)

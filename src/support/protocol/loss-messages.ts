@@ -4,7 +4,7 @@ import { LOSS_CAUSES } from '../../core/loss-causes.ts'
 import { LABEL_BYTES_MAX } from './fields.ts'
 import { BINARY, BOOLEAN, BUCKET, listOf, NAME, oneOf, SAFE_INTEGER, textOf, tuple, type ValueOf } from './layout.ts'
 
-const DAMAGE = {
+const LOSS = tuple({
   /** The member's storage identity when the loss was found. Any cause but damage is put in front of it. */
   id: textOf(LABEL_BYTES_MAX, 1),
   member: NAME,
@@ -14,10 +14,6 @@ const DAMAGE = {
   settledPartitions: BINARY,
   /** The operator has accepted the loss, or the files turned out to be whole. */
   isSettled: BOOLEAN,
-}
-
-const LOSS = tuple({
-  ...DAMAGE,
   cause: oneOf(LOSS_CAUSES),
   /** The stored names of the buckets that have begun empty since the loss was found. */
   newerBuckets: listOf(BUCKET),
@@ -30,6 +26,3 @@ export const LOSS_TABLE = {
   /** Sent once the losses are durable. */
   reply: {},
 }
-
-/** The same if all losses are from damage. Only release 0.10.0 sends it. */
-export const LOSSES = { request: { isDamaged: BOOLEAN, losses: listOf(tuple(DAMAGE)) }, reply: {} }

@@ -30,7 +30,7 @@ export const ABSENCE = {
     members: listOf(NAME),
     /** Whether to start an anti-entropy round now. */
     sync: BOOLEAN,
-    /** From feature level 10 on: whether to reply with `sizes`. */
+    /** Whether to reply with `sizes`. */
     withSizes: optional(BOOLEAN),
   },
   reply: {
@@ -82,19 +82,11 @@ export const REMOVAL_NOTES = {
 
 const COUNTS = Array.from({ length: REPLICAS_MAX }, (_, i) => i + 1)
 const W = oneOf<Level>(['one', 'quorum', 'all', ...COUNTS])
-const WRITE_QUORUM = tuple({ n: oneOf(COUNTS), w: W })
-export type WriteQuorum = ValueOf<typeof WRITE_QUORUM>
-
-/** Asks for the lower values of `w` that a removal must still count (cluster/buckets/raised-quorums.ts). */
-export const LOWER_QUORUMS = {
-  request: {},
-  reply: { quorums: listOf(WRITE_QUORUM) },
-}
 
 const W_OF_BUCKET = tuple({ bucket: BUCKET, w: W })
 export type LowestW = ValueOf<typeof W_OF_BUCKET>
 
-/** Asks for the same, by the stored name of each bucket. */
+/** Asks for the lower values of `w` that a removal must still count (cluster/buckets/raised-quorums.ts), by stored name. */
 export const LOWEST_W = {
   request: {},
   reply: { buckets: listOf(W_OF_BUCKET) },

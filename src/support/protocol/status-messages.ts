@@ -19,26 +19,7 @@ import {
   tuple,
   type ValueOf,
 } from './layout.ts'
-import { PACE, REASON } from './vitals-messages.ts'
-
-/** Asks for the receiver's streaming and rebuild progress, for display to operators. */
-export const PROGRESS = {
-  request: {},
-  reply: {
-    /** Partitions that this node is to hold and has not completely received. */
-    open: INTEGER,
-    /** Partitions completed since the latest membership change began, or since this storage joined. */
-    done: INTEGER,
-    /** The keys and bytes received for them. */
-    keys: AMOUNT,
-    bytes: AMOUNT,
-    /** Partitions that have moved elsewhere and are being removed from this node. */
-    leaving: INTEGER,
-    /** Only while partitions are open. */
-    pace: PACE,
-  },
-}
-export type ProgressReply = Message<'progress', typeof PROGRESS.reply>
+import { REASON } from './vitals-messages.ts'
 
 /** Asks for the unconfigured buckets that the receiver holds records or hints of. */
 export const BUCKETS = {

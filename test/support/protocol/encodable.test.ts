@@ -133,7 +133,7 @@ test('whatever a client chooses, a frame that encodes also decodes to the same f
     }),
     { numRuns: 20_000 },
   )
-  const types = ['write', 'read', 'list', 'members', 'settings', 'compare', 'exchange', 'tree', 'handoff', 'probe']
+  const types = ['write', 'read', 'scan', 'members', 'settings', 'compare', 'exchange', 'tree', 'handoff', 'probe']
   for (const type of [...types, 'read-batch', 'write-batch', 'atomic-batch', 'prepare', 'accept', 'command']) {
     expect(accepted).toContain(`request ${type}`)
     expect(refused).toContain(`request ${type}`)

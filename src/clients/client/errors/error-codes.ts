@@ -101,11 +101,7 @@ export const CLIENT_ERROR_CODES = [
   'unexpected-response',
 ] as const
 
-/** Only a node of release 0.10.0 answers `upgrade-required`. */
-export type KnownErrorCode =
-  | (typeof NODE_ERROR_CODES)[number]
-  | (typeof CLIENT_ERROR_CODES)[number]
-  | 'upgrade-required'
+export type KnownErrorCode = (typeof NODE_ERROR_CODES)[number] | (typeof CLIENT_ERROR_CODES)[number]
 
 /** The code of an error. Editors suggest the known codes, but a node of a later release may send others. */
 export type ErrorCode = KnownErrorCode | (string & {})

@@ -44,6 +44,8 @@ const ROUTES = {
 } as const
 /** How long a lease read waits at the node before the client asks again. */
 const LEASE_WAIT_MS = 1000
+/** An expiry that is closer than this, on the client's or the node's clock, could pass on the way. */
+const EXPIRY_AHEAD_MS_MIN = 2000
 const META_PREFIX = 'quorate-meta-'
 const NODE_TIMEOUT_MS_MAX = 60_000
 
@@ -151,7 +153,7 @@ function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): 
   const { content, leaseMs } = operation
   const nodeMs = leaseMs === undefined ? nodeTimeoutMs(timeoutMs) : Math.min(LEASE_WAIT_MS, Math.ceil(timeoutMs / 2))
   const headers: Record<string, string> = { [KEY_OPTIONS.timeoutMs.header]: String(nodeMs) }
-  const options = withTtl(operation, endpoint)
+  const options = optionsOf(operation, endpoint)
   for (const { name, header, kind } of givenIn(options))
     if (header !== undefined) headers[header] = headerText(kind, options[name])
   if (content === undefined) return headers
@@ -167,15 +169,18 @@ function headerText(kind: OptionRow['kind'], value: unknown): string {
   if (kind === 'flag') return value ? '?1' : '?0'
   if (kind === 'ttl') return value === null ? 'none' : String(Number(value) / 1000)
   if (kind === 'milliseconds') return `${text}ms`
+  if (kind === 'time') return new Date(Number(value)).toISOString()
   if (kind === 'quoted') return `"${text.replace(/["\\]/g, '\\$&')}"`
   return kind === 'etag' && text !== '*' ? `"${text}"` : text
 }
 
-/** Turns the operation's expiry into a TTL, because a node of the last release would ignore `Quorate-Expires`. */
-export function withTtl(operation: Operation, endpoint: Channel): OptionValues {
-  if (operation.expiresAtMs === undefined) return operation
-  const nowMs = operation.isExpiryKept === true ? endpoint.clock.after(0) : Date.now()
-  return { ...operation, ttlMs: Math.max(1, operation.expiresAtMs - nowMs), expiresAtMs: undefined }
+/** The options to send. A node refuses an expiry in the past, so a caller's `expiresAt` that is close becomes a TTL. */
+export function optionsOf(operation: Operation, endpoint: Channel): OptionValues {
+  const { expiresAtMs, isCopy, isExpiryKept } = operation
+  if (expiresAtMs === undefined || isCopy || isExpiryKept) return operation
+  const ttlMs = expiresAtMs - Date.now()
+  if (ttlMs >= EXPIRY_AHEAD_MS_MIN && expiresAtMs >= endpoint.clock.after(EXPIRY_AHEAD_MS_MIN)) return operation
+  return { ...operation, ttlMs: Math.max(1, ttlMs), expiresAtMs: undefined }
 }
 
 export function unquoted(etag: unknown): string | null {

@@ -221,6 +221,6 @@ export function expiryOf(
   const expiresAtMs = typeof expiresAt === 'string' ? Number.NaN : Math.ceil(Number(expiresAt))
   if (new Date(expiresAtMs).getUTCFullYear() === 1970)
     throw invalid(`an expiresAt of ${expiresAtMs} is a time in 1970; give milliseconds instead of seconds, or use ttl`)
-  if (Number.isSafeInteger(expiresAtMs)) return { expiresAtMs }
+  if (!Number.isNaN(new Date(expiresAtMs).getTime())) return { expiresAtMs }
   throw invalid(`expiresAt must be a Date, milliseconds since 1970, or null (got ${shown(expiresAt)})`)
 }

@@ -16,7 +16,8 @@ import { type KeyPlan, planAgain } from '../plan.ts'
 import type { ReadResult } from '../read/quorum-read.ts'
 import { quorumCall } from '../replicas/quorum-call.ts'
 import type { WriteAttempt } from './quorum-write.ts'
-import { Turn, type TurnDeps } from './turn.ts'
+import type { TimestampDeps } from './timestamps.ts'
+import { Turn } from './turn.ts'
 import { TurnWrite } from './turn-write.ts'
 
 type Outcome = PutOutcome | DeleteOutcome
@@ -25,11 +26,11 @@ type Outcome = PutOutcome | DeleteOutcome
 const RETRY_MS_MAX = 20
 
 export class ConditionalWrites {
-  readonly #deps: TurnDeps
+  readonly #deps: TimestampDeps
   /** For each key with a conditional write in progress, the queue of those writes. */
   readonly #queues = new Map<string, Semaphore>()
 
-  constructor(deps: TurnDeps) {
+  constructor(deps: TimestampDeps) {
     this.#deps = deps
   }
 
@@ -39,9 +40,7 @@ export class ConditionalWrites {
     valueBytes: number,
     write: (inTurn: TurnWrite | undefined) => Promise<T>,
   ): Promise<T> {
-    const { clock, hedgeMs, featureLevels } = this.#deps
-    // A member whose level is unknown, such as one with a new disk, must not end the guarantee. It gives no turn.
-    if (plan.writeTargets.some((member) => featureLevels.lacks(member, 'turns'))) return write(undefined)
+    const { clock, hedgeMs } = this.#deps
     if (!hasMajorityQuorums(plan)) return withoutStrict(await write(undefined))
 
     // A write that is sent just before its deadline would have an unknown outcome.
@@ -99,7 +98,7 @@ export class ConditionalWrites {
    * turn. The key's record cannot tell, because repair spreads a write that has not passed just the same.
    */
   async #hasPassed(first: KeyPlan, token: string, turn: Turn): Promise<boolean> {
-    const { clock, clusterView, replicas, hedgeMs, featureLevels } = this.#deps
+    const { clock, clusterView, replicas, hedgeMs } = this.#deps
     const { writeTargets, deadlineAt } = planAgain(first, clusterView())
     const isProven = (answers: ReadonlyMap<string, boolean>): boolean =>
       turn.isMajority((member) => answers.get(member) === true)
@@ -107,7 +106,7 @@ export class ConditionalWrites {
       clock,
       hedgeMs,
       deadlineAt,
-      first: writeTargets.filter((member) => featureLevels.supports(member, 'turns')),
+      first: writeTargets,
       ask: (member, done) => replicas.askTurnOutcome(member, token, deadlineAt, done),
       evaluate: (some) => {
         if (isProven(some)) return 'enough'

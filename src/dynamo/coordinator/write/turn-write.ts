@@ -7,12 +7,13 @@
 
 import { PASSED } from '../../../support/protocol/turn-messages.ts'
 import { NOT_SENT, type OutgoingWrite, type WriteAnswer } from '../replicas/replica-answers.ts'
-import { NO_TURN, type Turn, type TurnDeps } from './turn.ts'
+import type { TimestampDeps } from './timestamps.ts'
+import { NO_TURN, type Turn } from './turn.ts'
 import type { Delivery, DeliveryOrder } from './write-round.ts'
 
 export class TurnWrite implements DeliveryOrder {
   readonly turn: Turn
-  readonly #deps: TurnDeps
+  readonly #deps: TimestampDeps
   /** The requests that wait until the write has passed. */
   #waiting: Delivery[] = []
   /** The replicas that have been sent the write in the turn, and have not answered yet. */
@@ -26,7 +27,7 @@ export class TurnWrite implements DeliveryOrder {
   #isOver = false
   #lastPayload: { readonly of: OutgoingWrite; readonly payload: OutgoingWrite } | null = null
 
-  constructor(deps: TurnDeps, turn: Turn) {
+  constructor(deps: TimestampDeps, turn: Turn) {
     this.#deps = deps
     this.turn = turn
   }
@@ -34,7 +35,7 @@ export class TurnWrite implements DeliveryOrder {
   deliver(delivery: Delivery): void {
     const { member, isHint, request, send } = delivery
     if (isHint ? this.#hasPassed : this.turn.storedAt.has(member) && this.turn.counts(member)) send(request)
-    else if (this.#hasPassed) this.#sendAsPassed(delivery)
+    else if (this.#hasPassed) send({ ...request, payload: this.#withTurn(request.payload, PASSED) })
     else if (this.#isOver) giveUp(delivery)
     else if (!isHint && this.turn.counts(member)) this.#sendInTurn(delivery)
     else this.#waiting.push(delivery)
@@ -90,11 +91,6 @@ export class TurnWrite implements DeliveryOrder {
       request.done(answer, member)
     }
     send({ payload: this.#withTurn(request.payload, turn.timestamp), deadlineAt: request.deadlineAt, done })
-  }
-
-  #sendAsPassed({ member, request, send }: Delivery): void {
-    const knowsTurns = this.#deps.featureLevels.supports(member, 'turns')
-    send(knowsTurns ? { ...request, payload: this.#withTurn(request.payload, PASSED) } : request)
   }
 
   /** Gives all members the same object, so that the write is encoded once. */

@@ -12,7 +12,6 @@
 // Invariant: a replica is asked for a turn once, so its answer shows the key as it was while it gave that turn.
 
 import type { HybridTime } from '../../../core/causality/hybrid-clock.ts'
-import type { FeatureSupport } from '../../../core/feature-levels.ts'
 import { hasMajorityOf } from '../../../core/quorum/level.ts'
 import { race } from '../../../errors.ts'
 import { type KeyPlan, planAgain } from '../plan.ts'
@@ -20,10 +19,6 @@ import { type ReadResult, type RoundSetup, setUpRound, type SetUpRound } from '.
 import { lastResorts, slowLast } from '../read/read-targets.ts'
 import type { Answered, ReadAnswer, ReplicaRead, RequestFailure } from '../replicas/replica-answers.ts'
 import { latestKnown, type TimestampDeps } from './timestamps.ts'
-
-export interface TurnDeps extends TimestampDeps {
-  readonly featureLevels: FeatureSupport
-}
 
 export const NO_TURN: RequestFailure = { type: 'refused', reason: 'no-turn' }
 
@@ -45,7 +40,7 @@ export class Turn {
   mayBeStored = false
   /** The replicas that have stored the write in this turn. */
   readonly storedAt: Set<string> = new Set()
-  readonly #deps: TurnDeps
+  readonly #deps: TimestampDeps
   readonly #holdMs: number
   readonly #startedAt: number
   readonly #asked = new Map<string, Promise<ReadAnswer>>()
@@ -56,7 +51,7 @@ export class Turn {
   /** The read that the condition was checked against. */
   #read: ReadResult | null = null
 
-  constructor(deps: TurnDeps, plan: KeyPlan, valueBytes: number) {
+  constructor(deps: TimestampDeps, plan: KeyPlan, valueBytes: number) {
     this.#deps = deps
     this.#plan = plan
     this.#holdMs = HOLD_MS + Math.ceil(valueBytes / NARROW_LINK_BYTES_PER_MS)
@@ -179,8 +174,7 @@ export class Turn {
   #ask(member: string, expect: ReplicaRead['expect'], waitMs: number): Promise<ReadAnswer> {
     const known = this.#asked.get(member)
     if (known !== undefined) return known
-    const { replicas, featureLevels, clusterView } = this.#deps
-    if (!featureLevels.supports(member, 'turns')) return Promise.resolve(NO_TURN)
+    const { replicas, clusterView } = this.#deps
     const { name, options, deadlineAt } = this.#plan
     const turn = { timestamp: this.timestamp, holdMs: this.#holdMs, waitMs: Math.ceil(waitMs) }
     const { promise, resolve } = Promise.withResolvers<ReadAnswer>()

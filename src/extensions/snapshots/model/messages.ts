@@ -32,13 +32,13 @@ import type { MessageTable } from '../../../support/protocol/message-table.ts'
 const HOLD_REFUSALS = ['membership-change', 'rebuilding', 'too-many', 'too-frequent'] as const
 export type HoldRefusal = (typeof HOLD_REFUSALS)[number]
 
-/** Why no snapshot was taken. Append-only too. Only release 0.10.0 sends `upgrade-required`. */
+/** Why no snapshot was taken. Append-only too. No node sends `unused`, which only keeps the later positions. */
 const OBSTACLES = [
   'membership-change',
   'rebuilding',
   'too-many',
   'too-frequent',
-  'upgrade-required',
+  'unused',
   'members-unreachable',
   'too-slow',
   'bucket-change',

@@ -125,15 +125,15 @@ const CLOCKS = {
     since: AMOUNT,
     membersDigest: LABEL,
     settingsVersion: AMOUNT,
-    /** Asks for the reply's `runs`. Needs feature level 10. */
-    wantsRuns: optional(BOOLEAN),
+    /** Always true. Release 0.11.0 replies with `runs` only then. */
+    wantsRuns: BOOLEAN,
   },
   reply: {
     series: LABEL,
     sequence: AMOUNT,
     changed: listOf(REPORTED_CLOCK),
     /** The runs of the receiver's directory, oldest first. Only the first reply of a series has those that have ended. */
-    runs: optional(ENDED_RUNS),
+    runs: ENDED_RUNS,
   },
 }
 export type ClocksRequest = Message<'clocks', typeof CLOCKS.request>

@@ -20,7 +20,7 @@ export class QuorumCatchUp {
     const { name: self, clock } = this.#parts.options
     await raisedQuorums.learnFromUnheard(links.members.filter((member) => links.reachable(member)))
     const { table } = membership
-    if (raisedQuorums.lower.length === 0 || table?.transitions.step !== 'committed') return
+    if (raisedQuorums.byBucket.length === 0 || table?.transitions.step !== 'committed') return
     const others = table.names.filter((name) => name !== self)
     if (!others.every((name) => links.reachable(name))) return
 

@@ -9,12 +9,12 @@ import { poll } from './poll.ts'
 const BUDGET_MS = 1000
 
 export async function callerReport(components: Components): Promise<CallerReport> {
-  const { links, membership, featureLevels } = components
+  const { links, membership } = components
   const { self } = components.clusterView()
   const members = membership.table?.names ?? []
   const ask = async (member: string): Promise<readonly CallerLoad[] | null> => {
     if (member === self) return components.callers()
-    if (!links.reachable(member) || !featureLevels.supports(member, 'callers')) return null
+    if (!links.reachable(member)) return null
     return (await poll(links, member, { type: 'callers' }, BUDGET_MS))?.callers ?? null
   }
   const replies = await Promise.all(members.map(ask))

@@ -18,7 +18,7 @@ const ASKED_IN_TURN = 3
 const TOLERATED_MS = 15_000
 const NO_AUTH_FILE: TokenState = { digest: null, isStale: false }
 
-type Parts = Pick<ControlPlane, 'links' | 'membership' | 'featureLevels'>
+type Parts = Pick<ControlPlane, 'links' | 'membership'>
 
 interface Observation extends TokenState {
   /** Monotonic time since which the member's tokens have been stale, or other than this node's. Null if they are not. */
@@ -50,11 +50,9 @@ export class TokenComparison {
   }
 
   async check(): Promise<void> {
-    const { links, membership, featureLevels } = this.#parts
+    const { links, membership } = this.#parts
     const { name: self } = this.#options
-    const peers = membership.peers
-      .map(({ name }) => name)
-      .filter((name) => name !== self && links.reachable(name) && featureLevels.supports(name, 'tokenDigests'))
+    const peers = membership.peers.map(({ name }) => name).filter((name) => name !== self && links.reachable(name))
     for (const name of this.#observed.keys()) if (name !== self && !peers.includes(name)) this.#observed.delete(name)
     this.#observe(self, this.own)
 

@@ -1,11 +1,10 @@
 // Of concurrent conditional writes at most one passes, and one of them does (G27).
 
 import { describe, expect, test, vi } from 'vitest'
-import { LEVEL_OF } from '../../../../../src/core/feature-levels.ts'
 import { PRESETS } from '../../../../../src/core/membership/bucket-settings.ts'
 import type { Precondition, PutOutcome } from '../../../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
-import { BUCKET, configure, KEY, nodeOf, Scenario } from '../scenario.ts'
+import { BUCKET, KEY, nodeOf, Scenario } from '../scenario.ts'
 
 const ABSENT: Precondition = { type: 'none' }
 const MODES = { siblings: {}, lww: { conflict: 'lww' }, cache: PRESETS.cache } as const
@@ -192,28 +191,4 @@ test.for([{ r: 1 }, { w: 1 }])('with %o the condition is not exact, and the rece
   const s = await Scenario.begin({ nodes: 3, bucket: { r: 'all', w: 'all' } })
   const outcome = await s.put(s.r0, 'tea', { precondition: ABSENT, ...quorum })
   expect(outcome).toMatchObject({ type: 'stored', receipt: { guarantee: 'eventual' } })
-})
-
-test('beside a replica of the release before, a conditional write takes no turn', async () => {
-  const s = await Scenario.begin({ nodes: 3 })
-  await s.kill(s.r2)
-  configure(s.r2, { featureLevel: LEVEL_OF.turns - 1 })
-  await s.restart(s.r2)
-  const asked = s.cluster.hosts.map((host) => vi.spyOn(host.node!.components!.replica.turns, 'tryTake'))
-  await s.write(s.r0, 'tea', { precondition: ABSENT })
-  expect(await s.put(s.r1, 'coffee', { precondition: ABSENT })).toMatchObject({ type: 'precondition-failed' })
-  expect(asked.flatMap(({ mock }) => mock.calls)).toEqual([])
-})
-
-test('one of two creators passes beside a replica whose level one coordinator does not know', async () => {
-  const s = await Scenario.begin({ nodes: 3 })
-  await s.kill(s.r0, s.r1)
-  s.r1.disk.wipe()
-  await s.restart(s.r1)
-  await s.until(() => s.r2.node?.components?.membership.table?.storageOf(s.r1.name) === s.r1.node?.components?.identity)
-  await s.kill(s.r1)
-  vi.spyOn(s.r2.node!.components!.featureLevels, 'ofStorage').mockReturnValue(null)
-  await s.restart(s.r0)
-  expect(s.r0.node!.components!.featureLevels.supports(s.r1.name, 'turns')).toBe(false)
-  for (let round = 0; round < 4; round++) await race(s, [s.r0, s.r2])
 })

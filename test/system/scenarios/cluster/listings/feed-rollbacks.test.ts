@@ -2,7 +2,6 @@
 // resemble that. Also the other causes of a 410.
 
 import { describe, expect, test, vi } from 'vitest'
-import { LEVEL_OF } from '../../../../../src/core/feature-levels.ts'
 import type { Changes, ChangesOptions } from '../../../../../src/extensions/watch/feed.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, configure, nodeOf, Scenario, type ScenarioOptions } from '../scenario.ts'
@@ -200,25 +199,6 @@ test('one old copy that is cut off from its peers expires no cursor', async () =
   await s.restartAlone(s.r0)
   expect(await answersTo(cursors, [s.r0])).toEqual(['not-serving'])
   expect(await answersTo(cursors, [s.r1, s.r2])).toEqual(['continues'])
-})
-
-test('beside a member that reports no runs, cursors continue, and the others show a rollback', async () => {
-  const { s, put, positions, answersTo, copy } = await begin()
-  const earlier = await positions()
-  const restartAt = async (featureLevel: number): Promise<void> => {
-    configure(s.r2, { featureLevel })
-    await s.kill(s.r2)
-    await s.restart(s.r2)
-  }
-  await restartAt(LEVEL_OF.feedWatermarks - 1)
-  const restore = copy()
-  await put('undone')
-  const later = await positions()
-  expect(await answersTo([...earlier, ...later])).toEqual(['continues'])
-  await restartAt(LEVEL_OF.feedWatermarks)
-  expect(await answersTo([...earlier, ...later])).toEqual(['continues'])
-  await restore()
-  expect(await answersTo(later)).toEqual(['rollback'])
 })
 
 test('a cursor without watermarks continues, and gets them from an empty page', async () => {

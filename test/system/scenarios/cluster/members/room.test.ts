@@ -1,7 +1,6 @@
 // Membership changes whose data does not fit: their refusal, and the ways out once one has begun.
 
 import { expect, test } from 'vitest'
-import { LEVEL_OF } from '../../../../../src/core/feature-levels.ts'
 import { ALL_BUCKETS } from '../../../../../src/core/findings.ts'
 import type { Change } from '../../../../../src/core/membership/changes.ts'
 import type { MembersOutcome } from '../../../../../src/server/node/api.ts'
@@ -94,11 +93,10 @@ const MIXES = [
   { type: 'leave', nodes: 3, data: { 1: 64, 3: 64 } },
   { type: 'leave', nodes: 4, data: { 1: 64, 2: 32, 5: 32 } },
 ]
-const ESTIMATES = MIXES.flatMap((mix) => [false, true].map((isOlder) => ({ ...mix, isOlder })))
 
-test.for(ESTIMATES)(
-  'the room that a $type needs is what arrives, with $nodes members, the values $data, and older members: $isOlder',
-  async ({ nodes, data, type, isOlder }) => {
+test.for(MIXES)(
+  'the room that a $type needs is what arrives, with $nodes members and the values $data',
+  async ({ nodes, data, type }) => {
     const s = await Scenario.begin({ nodes, partitions: 32, limits: LIMITS })
     const [asked, cramped] = s.cluster.hosts as [Host, Host]
     const changed = nodes === 2 ? asked : s.cluster.hosts.at(-1)!
@@ -114,11 +112,6 @@ test.for(ESTIMATES)(
         await s.write(asked, VALUE, { bucket, w: 'all' }, `k${i}`)
         left--
       }
-    }
-    for (const host of isOlder ? s.cluster.hosts.slice(1) : []) {
-      await s.kill(host)
-      configure(host, { featureLevel: LEVEL_OF.sizesByFactor - 1 })
-      await s.restart(host)
     }
     const storedBytes = (): number => cramped.node!.components!.storage.memtable.totalBytes
     const before = storedBytes()

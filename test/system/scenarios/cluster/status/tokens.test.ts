@@ -1,7 +1,6 @@
 // The finding `tokens-differ`.
 
 import { expect, test } from 'vitest'
-import { LEVEL_OF } from '../../../../../src/core/feature-levels.ts'
 import type { Finding } from '../../../../../src/core/findings.ts'
 import { SimulatedCluster } from '../../../../../src/simulator/simulated-cluster.ts'
 import type { TokenState } from '../../../../../src/support/protocol/status-messages.ts'
@@ -10,11 +9,10 @@ import { configure, nodeOf } from '../scenario.ts'
 const OLD: TokenState = { digest: 'digest-of-old', isStale: false }
 const NEW: TokenState = { digest: 'digest-of-new', isStale: false }
 
-/** Starts a node for each of `states`, which the test may change. The last one has `levelOfLast`. */
-async function start(states: TokenState[], levelOfLast: number = LEVEL_OF.tokenDigests) {
+/** Starts a node for each of `states`, which the test may change. */
+async function start(states: TokenState[]) {
   const cluster = new SimulatedCluster({ seed: 'story', nodes: states.length, partitions: 8 })
   for (const [at, host] of cluster.hosts.entries()) configure(host, { tokens: () => states[at]! })
-  configure(cluster.hosts.at(-1)!, { featureLevel: levelOfLast })
   cluster.startAll()
   await cluster.untilServing()
   await cluster.time.runFor(3000)
@@ -56,11 +54,4 @@ test('rotations that each take under 15 s are not reported', async () => {
       states[at] = next
       for (let second = 0; second < pauseSeconds; second++) expect((await after(1000)).flat()).toEqual([])
     }
-})
-
-test('a member of the release before is not asked', async () => {
-  const { cluster, after } = await start([NEW, NEW, OLD], LEVEL_OF.tokenDigests - 1)
-  expect((await after(30_000)).slice(0, 2).flat()).toEqual([])
-  const wasAsked = cluster.hosts.map(({ node }) => node?.components?.links.counters.received.has('request.tokens'))
-  expect(wasAsked).toEqual([true, true, false])
 })
