@@ -7,6 +7,9 @@ import { beforeEach, expect } from 'vitest'
 import { testSeed } from '../scripts/ci/seed.ts'
 import { SeededRandom } from '../src/simulator/machines/seeded-random.ts'
 
+// The compile cache is for this worker. The processes that a test starts must choose their own.
+delete process.env['NODE_COMPILE_CACHE']
+
 fc.configureGlobal({ seed: testSeed() })
 
 const file = relative(import.meta.dirname, expect.getState().testPath ?? '')

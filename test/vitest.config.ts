@@ -2,13 +2,12 @@
 // `--project` all run. Paths on the command line select files: `npm run test:only -- test/core`.
 
 import { globSync } from 'node:fs'
-import { resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { defineConfig, type ViteUserConfig } from 'vitest/config'
+import { join, resolve } from 'node:path'
+import { defineConfig, type TestProjectInlineConfiguration, type ViteUserConfig } from 'vitest/config'
 import { testSeed } from '../scripts/ci/seed.ts'
-import { MUTATED_SOURCES } from '../scripts/mutants/mutant.ts'
 import {
   ISOLATED_SUITES,
+  MOCKING_SUITES,
   QUICK_SUITES,
   QUIET_SUITES,
   RELEASE_SUITES,
@@ -25,27 +24,36 @@ const quick = globSync(QUICK_SUITES, { cwd: root, exclude: SLOW_SUITES })
 const release = globSync(RELEASE_SUITES, { cwd: root })
 const quiet = globSync(QUIET_SUITES, { cwd: root })
 const long = globSync('test/**/*.test.ts', { cwd: root, exclude: [...quick, ...release, ...quiet] })
-const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES })
-const isSharing = (file: string): boolean => sharing.includes(file)
+const mocking = globSync(MOCKING_SUITES, { cwd: root })
+const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: [...ISOLATED_SUITES, ...mocking] })
 const globalSetup = ['scripts/harness/bundled-command.ts']
+
+/** Vite's module runner makes each use of an import a call of a getter, and keeps its modules out of the compile cache. */
+const LOADED_BY_NODE = { experimental: { viteModuleRunner: false, nodeLoader: false } }
+
+/** Divides a suite by how its files are run. */
+function projectsOf(name: string, files: string[], setup: string[] = []): TestProjectInlineConfiguration[] {
+  const among = (others: string[]): string[] => files.filter((file) => others.includes(file))
+  return [
+    { name, include: files, exclude: [...sharing, ...mocking], globalSetup: setup, ...LOADED_BY_NODE },
+    { name: `${name}-mocking`, include: among(mocking) },
+    { name: `${name}-shared`, include: among(sharing), isolate: false, ...LOADED_BY_NODE },
+  ].map((test) => ({ extends: true, test }))
+}
 
 const config: ViteUserConfig = defineConfig({
   root,
-  plugins: [{ name: 'mutant', enforce: 'pre', load: (file) => MUTATED_SOURCES.get(pathToFileURL(file).href) }],
   test: {
     projects: [
-      { extends: true, test: { name: 'quick', include: quick, exclude: sharing } },
-      { extends: true, test: { name: 'quick-shared', include: quick.filter(isSharing), isolate: false } },
-      { extends: true, test: { name: 'long', include: long, exclude: sharing, globalSetup } },
-      { extends: true, test: { name: 'long-shared', include: long.filter(isSharing), isolate: false } },
-      { extends: true, test: { name: 'long-quiet', include: quiet, sequence: { groupOrder: 1 } } },
-      { extends: true, test: { name: 'release', include: release, exclude: sharing, globalSetup } },
-      { extends: true, test: { name: 'release-shared', include: release.filter(isSharing), isolate: false } },
+      ...projectsOf('quick', quick),
+      ...projectsOf('long', long, globalSetup),
+      { extends: true, test: { name: 'long-quiet', include: quiet, sequence: { groupOrder: 1 }, ...LOADED_BY_NODE } },
+      ...projectsOf('release', release, globalSetup),
     ],
     globals: false,
     setupFiles: ['test/setup.ts'],
-    // The cache knows a module by its file, which a mutant does not change.
-    fsModuleCache: MUTATED_SOURCES.size === 0,
+    fsModuleCache: true,
+    env: { NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/tests') },
     pool: 'forks',
     maxWorkers: WORKERS,
     reporters: ['default', './scripts/ci/skip-reporter.ts', './scripts/ci/seed-reporter.ts'],

@@ -1,5 +1,5 @@
 // The mutants that seeds take over a minute to find. Each names a test file that catches it at once, which a run uses
-// in place of a search. vitest loads the sources by itself, so `test/vitest.config.ts` applies the mutant there.
+// in place of a search. A mutant reaches only what Node loads, so the file must not be one of `MOCKING_SUITES`.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
