@@ -8,7 +8,7 @@ import { ClockTable } from '../../../src/extensions/watch/replica-clocks.ts'
 test('a table names the partitions that have changed, and ignores a reply that was overtaken', () => {
   const table = new ClockTable('run')
   const apply = (sequence: number, partition: number, clock: Uint8Array | null): void =>
-    table.apply({ type: 'clocks', series: 'run', sequence, changed: [{ partition, clock }] })
+    table.apply({ type: 'clocks', series: 'run', sequence, changed: [{ partition, clock }], runs: [] })
   const clock = encodeDotSet(DotSet.empty())
   apply(1, 7, clock)
   apply(3, 8, null)
