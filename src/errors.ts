@@ -43,6 +43,13 @@ export class ExcludedError extends QuorateError {
   }
 }
 
+/** The node stops, because it has no data, has found no cluster, and was not told to form one. */
+export class NoClusterError extends QuorateError {
+  constructor(message: string) {
+    super('config', message)
+  }
+}
+
 export class InvariantError extends Error {}
 
 const bugListeners = new Set<(bug: unknown) => void>()

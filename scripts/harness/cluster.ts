@@ -139,6 +139,7 @@ export class Cluster {
       const flags = ['--host', host, '--peer-host', host]
       if (others.length > 0) flags.push('--join', others.map((place) => `${place.host}:${place.peer}`).join(','))
       if (others.length > 0 && !options.grows) flags.push('--expect', String(count))
+      if (others.length === 0 && network) flags.push('--expect', '1')
       if (zoneOf) flags.push('--zone', zoneOf(index))
       if (network && !options.isSecure) flags.push('--insecure')
       flags.push('--dev', ...security, ...args)

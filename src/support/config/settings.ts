@@ -156,7 +156,10 @@ export const SettingsSchema = Type.Object({
     description: 'peer addresses of cluster members (port 7481 if left out); a DNS name stands for all its addresses',
     expected: 'a list of at most 1000 addresses such as host, host:port, ::1 or [::1]:port',
   }),
-  expect: optionalCount('on the first start, form the cluster once this many nodes know each other', 'members'),
+  expect: optionalCount(
+    'on the first start, form the cluster once this many nodes know each other; 1 for a lone node',
+    'members',
+  ),
   zone: nullableText(
     'failure domain of this node (rack, data center, region); replicas are spread across zones',
     `a zone: ${NAME_RULE}`,

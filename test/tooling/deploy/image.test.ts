@@ -50,7 +50,12 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
     { timeout: 120_000 },
     async () => {
       expect(image.run(image.healthCheck).status).toBe(1)
-      const [program = '', ...args] = image.command(['env', 'QUORATE_INSECURE=true', ...image.entry])
+      const [program = '', ...args] = image.command([
+        'env',
+        'QUORATE_INSECURE=true',
+        'QUORATE_EXPECT=1',
+        ...image.entry,
+      ])
       const node = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
       const exited = once(node, 'exit')
       let output = ''

@@ -122,6 +122,26 @@ describe('beyond loopback', () => {
     expect(node.stderr).toMatch(new RegExp(`${missing} .* --insecure `))
   })
 
+  test('an empty node forms a cluster only with --expect 1, and needs that only once', async () => {
+    const flags = {
+      data: scratchDirectory(),
+      'peer-host': '0.0.0.0',
+      'peer-port': 0,
+      advertise: '127.0.0.1',
+      secret: SECRET,
+    }
+    // The second start finds the files of the first.
+    for (const processes of process.platform === 'linux' ? [1, 2] : [1, 1]) {
+      const refused = new StartedNode({ ...flags, port: 0, processes })
+      expect([await refused.ended, refused.stdout]).toEqual([2, ''])
+      expect(refused.stderr).toMatch(/--join .* --expect 1/)
+    }
+    const founder = new StartedNode({ ...flags, expect: 1 })
+    expect(await put(await founder.ready(), 'k', 'v')).toBe(201)
+    await founder.terminate()
+    expect((await fetch(`${await new StartedNode(flags).ready()}/v1/kv/b/k`)).status).toBe(200)
+  })
+
   test('a node without tokens refuses a browser under another name, and serves programs under any', async () => {
     const url = await new StartedNode({ memory: true, host: '0.0.0.0', insecure: true, advertise: 'db.test' }).ready()
     const statuses = await Promise.all(['db.test', 'localhost', 'other.test'].map((name) => statusAs(url, name)))

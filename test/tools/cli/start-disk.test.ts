@@ -10,7 +10,7 @@ import { SYNCS, WRITES } from '../../../scripts/torture/injection.ts'
 import { PowerCutDisk, whyNoPowerCut } from '../../../scripts/torture/power-cut.ts'
 import { resolveConfig } from '../../../src/support/config/resolve.ts'
 import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
-import { renamedHostWarning } from '../../../src/tools/cli/startup/default-directory.ts'
+import { checkForRenamedHost } from '../../../src/tools/cli/startup/default-directory.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
@@ -132,18 +132,24 @@ describe('new files', () => {
     expect(await put(await new StartedNode({ data: unlimited.path }).ready(), 'k', 'v')).toBe(201)
   })
 
-  test('a renamed host is told of its earlier directory, unless it has chosen another', () => {
+  test('a renamed host starts empty only if it is told to, and learns of its earlier directory', () => {
     const folder = scratchDirectory()
     const warningOf = (hostname: string, flags = {}): string | null => {
       const outcome = resolveConfig({ hostname, flags, env: {}, configFile: null, readText: () => '' })
       if (outcome.type !== 'ok') expect.fail('the settings are invalid')
       const { settings, provenance } = outcome.configuration
-      return renamedHostWarning({ settings: { ...settings, data: join(folder, settings.data!) }, provenance })
+      return checkForRenamedHost({ settings: { ...settings, data: join(folder, settings.data!) }, provenance })
     }
+    // The nodes of `quorate dev` are no earlier names of the host.
+    mkdirSync(join(folder, '.quorate/node-0'), { recursive: true })
+    for (const file of ['node-0/manifest', 'node-0.log']) writeFileSync(join(folder, '.quorate', file), '')
     expect(warningOf('old')).toBeNull()
     mkdirSync(join(folder, '.quorate/old'), { recursive: true })
     writeFileSync(join(folder, '.quorate/old/manifest'), '')
-    expect(warningOf('new')).toMatch(/starts empty in .*\.quorate\/new.*--name old$/)
+    const message = expect.stringMatching(/no data in .*\.quorate\/new.*--name old\. .*--expect 1$/) as unknown
+    expect(() => warningOf('new')).toThrow(expect.objectContaining({ status: 2, message }))
+    for (const flags of [{ expect: '1' }, { join: 'db1' }])
+      expect(warningOf('new', flags)).toMatch(/starts empty in .*\.quorate\/new.*--name old$/)
     expect(warningOf('old')).toBeNull()
     expect(warningOf('new', { name: 'other' })).toBeNull()
     expect(warningOf('new', { data: '.quorate/other' })).toBeNull()

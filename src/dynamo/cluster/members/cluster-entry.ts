@@ -8,7 +8,8 @@
 //   searching → linking → asking → replacing → entered
 //
 // An empty directory may mean a first start or a lost disk. So a node forms a cluster only after it has listened for
-// long enough that any former peer has dialed it again. If one does, the node replaces its old storage instead.
+// long enough that any former peer has dialed it again. If one does, the node replaces its old storage instead. No
+// peer can dial a node whose address has changed too, so silence proves nothing: a node that only rejoins then stops.
 //
 // Invariants: a frozen formation view is durable before it is published. A node whose frozen view can no longer form a
 // cluster stops and restarts with a new storage identity.
@@ -22,7 +23,7 @@ import { ClusterFormation, type FormationStatus, type RefusedCandidate } from '.
 import type { Identity } from '../../../core/membership/identity.ts'
 import type { ClusterParams, MemberTable } from '../../../core/membership/member-table.ts'
 import { pendingRemovals } from '../../../core/removal/replacements.ts'
-import { ExcludedError, QuorateError } from '../../../errors.ts'
+import { ExcludedError, NoClusterError, QuorateError } from '../../../errors.ts'
 import type { SeedAnswers } from '../../link/dialing.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { PeerPresence } from './admission.ts'
@@ -36,6 +37,8 @@ export interface ClusterEntryDeps extends Pick<PeerPresence, 'linkedStorageOf'> 
   readonly params: ClusterParams
   /** How many initial members to wait for; null to join an existing cluster. */
   readonly expect: number | null
+  /** Whether a sole initial member with an empty storage stops, instead of forming a cluster, if no former peer calls. */
+  readonly onlyRejoins?: boolean
   readonly seeds: SeedAnswers
   /** How long this node listens for former peers before it forms a cluster. */
   readonly formerPeersWaitMs: number
@@ -175,7 +178,8 @@ export class ClusterEntry {
     const { cluster } = this.#state
     if (cluster) return describeJoin(cluster, this.#deps.self.name)
     if (this.#formation) return describeFormation(this.#formation.status)
-    if (this.#soleFormation) return 'listening for former peers, before forming a new cluster'
+    if (this.#soleFormation)
+      return `listening for former peers${this.#mayFormAlone ? ', before forming a new cluster' : ''}`
     return 'no member of the cluster has answered yet'
   }
 
@@ -263,7 +267,18 @@ export class ClusterEntry {
   #formAloneIfDue(): void {
     const status = this.#soleFormation?.status
     const isDue = this.#state.step === 'searching' && this.#deps.monotonic() >= this.#mayFormAt
-    if (isDue && status?.state === 'formed') this.#enter(status.table, undefined)
+    if (!isDue || status?.state !== 'formed') return
+    if (this.#mayFormAlone) this.#enter(status.table, undefined)
+    else this.#deps.onFatal(noCluster(this.#deps.self.name))
+  }
+
+  /**
+   * Damage may have destroyed the table of a sole member, which goes on with the rest (`damaged-start.ts`). Whether the
+   * storage is new says nothing, because a start that was refused leaves one behind.
+   */
+  get #mayFormAlone(): boolean {
+    const { onlyRejoins, storage } = this.#deps
+    return !onlyRejoins || storage.recovery.corrupted.length > 0 || storage.memtable.totalKeys > 0
   }
 
   #noteProgress(formation: ClusterFormation, now: number): void {
@@ -325,6 +340,14 @@ export class ClusterEntry {
     this.#state = { step: 'entered', cluster: this.#state.cluster }
     this.#hooks.enter(table, before)
   }
+}
+
+function noCluster(self: string): NoClusterError {
+  return new NoClusterError(
+    `${self} has no data and no --join, and no former peer has called it. ` +
+      'To join a cluster, or to rebuild a member of it, name another member in --join (QUORATE_JOIN). ' +
+      'To form a new, empty cluster, start once with --expect 1 (QUORATE_EXPECT=1)',
+  )
 }
 
 function describeJoin(cluster: MemberTable, self: string): string {

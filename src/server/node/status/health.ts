@@ -47,7 +47,7 @@ export function healthOf(
     ...historyFindings(components, mayName),
     ...components.tokenComparison.findings,
     ...experiments.findings,
-    ...components.doubtfulSettings,
+    ...components.doubtfulSettings(),
     ...stalls,
   ])
   const named = losses.length > 0 && { losses: losses.map(({ status }) => status) }

@@ -179,6 +179,8 @@ async function plans(
   mkdirSync(folder, { recursive: true, mode: 0o700 })
   const sentinels = await sentinelPorts(ports, startOptions, io)
   const peerHost = peerHostOf(startOptions)
+  // Beyond loopback, a lone node forms a cluster only if it is told to.
+  const alone = settingOf(startOptions, '--peer-host', undefined) === undefined ? [] : ['--expect', '1']
   const isMemoryLimited = defaultMemoryBudget({ ...machineMemory(), nodes: count }).reason !== null
   const sharing = isMemoryLimited ? ['--memory-shared-by', String(count)] : []
   return indexes.map((index) => {
@@ -187,7 +189,7 @@ async function plans(
     const others = ports.filter((other) => other !== port).map((other) => formatAddress(peerHost, other + 1))
     const storage = flags.memory ? ['--memory'] : ['--data', join(folder, name)]
     const addresses = loopbackFlags(port, port + 1)
-    const cluster = others.length > 0 ? ['--join', others.join(','), '--expect', String(count)] : []
+    const cluster = others.length > 0 ? ['--join', others.join(','), '--expect', String(count)] : alone
     const args = [
       '--name',
       name,

@@ -9,12 +9,12 @@ import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { warningOf } from '../../../support/config/doubts/doubt.ts'
 import type { Configuration } from '../../../support/config/resolve.ts'
 import type { Settings } from '../../../support/config/settings.ts'
-import { QuorateError } from '../../../errors.ts'
+import { NoClusterError, QuorateError } from '../../../errors.ts'
 import { standardOutputs, type StandardOutputs } from '../../../server/io/line-writer.ts'
 import { nameError, systemCode } from '../../../server/io/system-error.ts'
 import { styled, warn, type CommandIo } from '../terminal/command-io.ts'
 import type { ComposedNode } from '../startup/compose-node.ts'
-import { renamedHostWarning } from '../startup/default-directory.ts'
+import { checkForRenamedHost } from '../startup/default-directory.ts'
 import { tuneEngine } from '../startup/engine-flags.ts'
 import { openPorts } from '../startup/open-ports.ts'
 import { onNpmGone } from '../processes/npm-parent.ts'
@@ -74,8 +74,14 @@ export function register(command: Command, io: CommandIo): void {
         // start meanwhile.
         flushCompileCache()
         const own = orders?.settings ?? { ...settings, processes: 1 }
+        const isFounder = orders?.isFounder ?? settings.expect === 1
         node = await explained(
-          composeNode({ settings: own, doubts, omitted }, packageVersion(), outputs.stderr, orders?.shared ?? null),
+          composeNode(
+            { settings: own, doubts, omitted, isFounder },
+            packageVersion(),
+            outputs.stderr,
+            orders?.shared ?? null,
+          ),
         )
         // Changing a V8 flag invalidates the precompiled code of Node's own modules, so the flags change only after
         // those modules have loaded.
@@ -97,7 +103,7 @@ async function startConfiguration(command: Command, io: CommandIo): Promise<Conf
     for (const doubt of configuration.doubts) warn(io, warningOf(doubt))
     throw refusalOf(open, command)
   }
-  const warning = renamedHostWarning(configuration)
+  const warning = checkForRenamedHost(configuration)
   if (warning !== null) warn(io, warning)
   return configuration
 }
@@ -179,12 +185,14 @@ function causeOfDelay(node: ComposedNode): string {
 }
 
 /**
- * Turns operational failures into a one-line message and exit status 1. Any other error is a bug and keeps its stack.
+ * Turns operational failures into a one-line message and exit status 1, or 2 if only other settings can help. Any other
+ * error is a bug and keeps its stack.
  */
 async function explained<T>(promise: Promise<T>): Promise<T> {
   try {
     return await promise
   } catch (error) {
+    if (error instanceof NoClusterError) throw new UsageError(error.message)
     if (error instanceof QuorateError) throw new CommandError(error.message)
     if (error instanceof Error && systemCode(error) !== null)
       throw new CommandError(`this node cannot run: ${nameError(error).message}`)

@@ -29,6 +29,8 @@ export interface MemberOrders {
   /** Warnings about the settings. Only the first member gets them, so that they are logged once for the node. */
   readonly doubts: readonly Doubt[]
   readonly omitted: Configuration['omitted']
+  /** Whether this is the first member of a node with `--expect 1`. Its `settings` lack that once the cluster exists. */
+  readonly isFounder: boolean
   readonly shared: SharedPorts
 }
 

@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs'
 import { rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { EXIT, UsageError } from '../../command/exit-status.ts'
 import { formatAddress } from '../../../support/config/address.ts'
 import type { Configuration } from '../../../support/config/resolve.ts'
 import type { Settings } from '../../../support/config/settings.ts'
@@ -31,7 +32,10 @@ const KILL_AFTER_MS = 3000
 const OVER_SHARE = 'a member holds more than its share of --disk-bytes-max, and will refuse writes. Raise the budget'
 const KEEP_OTHERS = 'If you move this directory aside, move only its files: p2, p3 and so on belong to other members'
 
-/** Resolves once all members have stopped or left the cluster. Rejects with `config` if one cannot start. */
+/**
+ * Resolves once all members have stopped or left the cluster. Rejects with `config` if one cannot start, or with a
+ * UsageError if that is how the member has ended.
+ */
 export async function supervise(
   configuration: SupervisorDeps['configuration'],
   count: number,
@@ -93,7 +97,7 @@ class Supervisor {
   readonly #hasServed = new Set<MemberPlan>()
   /** Resolves when the first member serves, or the node stops. */
   readonly #firstReady = Promise.withResolvers<void>()
-  #failure: QuorateError | null = null
+  #failure: QuorateError | UsageError | null = null
 
   constructor(deps: SupervisorDeps) {
     this.#deps = deps
@@ -128,7 +132,8 @@ class Supervisor {
       if (code === 1 && data !== null && name === nodeNameOf(name)) logger.warn({ directory: data }, KEEP_OTHERS)
       if (code !== null && code !== 0 && (signal.aborted || !this.#hasServed.has(member))) {
         const where = data === null ? '' : `, with its data in ${data},`
-        this.#failure ??= new QuorateError('config', `${name}${where} has failed (${how}); the cause is logged above`)
+        const message = `${name}${where} has failed (${how}); the cause is logged above`
+        this.#failure ??= code === EXIT.usage ? new UsageError(message) : new QuorateError('config', message)
         this.stop(`${name} has failed`)
       }
       if (signal.aborted) return
@@ -163,7 +168,9 @@ class Supervisor {
     }
     // Lines that are not log entries, such as the report of a crash, do not name their member.
     const line = (text: string): void => log.write(text.startsWith('{') ? `${text}\n` : `${settings.name}: ${text}\n`)
-    const child = spawnMember({ settings, shared, omitted, doubts: isFirst ? doubts : [] }, env, { report, line })
+    const isFounder = member.settings.expect === 1
+    const orders = { settings, shared, omitted, isFounder, doubts: isFirst ? doubts : [] }
+    const child = spawnMember(orders, env, { report, line })
     logger.info({ member: settings.name, pid: child.pid }, 'started a member')
     this.#running.add(child)
     const exit = await child.exited

@@ -128,6 +128,20 @@ describe('a node that belongs here', () => {
     expect(scenario.records(r0)).toBe(1)
   })
 
+  test('that only rejoins stops if no former peer calls, and is rebuilt if one does', async () => {
+    const scenario = await begin()
+    const { cluster, r0 } = scenario
+    await scenario.cutOff(r0)
+    await startEmpty(scenario, r0, { ...ALONE, onlyRejoins: true })
+    await scenario.until(() => r0.fatal !== null)
+    expect([r0.fatal, membersAt(r0)]).toEqual([expect.stringMatching(/--join .* --expect 1/), null])
+    cluster.network.healAll()
+    await cluster.time.runFor(10_000)
+    cluster.start(r0)
+    await scenario.untilFull(r0)
+    expect(scenario.records(r0)).toBe(1)
+  })
+
   test('replaces a dead member as awaited, although its only seed was that member', async () => {
     const scenario = await begin()
     const { cluster, r0, r1 } = scenario
