@@ -371,11 +371,19 @@ const refusedCommandJson = Type.Object({
   reason: text('The latest error, without the arguments that it quoted.'),
 })
 
+const levelJson = Type.Union([integer(), oneOf(['one', 'quorum', 'all'])])
+
 export const OverviewJson = Type.Object({
   node: text('The node that answered.'),
   dev: flag('Whether that node serves the routes under /v1/dev.'),
   latencyBounds: listOf(number(), 'Upper bounds in seconds, ascending.'),
   cluster: ClusterJson,
+  buckets: optional(
+    rows(
+      { name: text(), settings: Type.Object({ n: integer(), r: levelJson, w: levelJson, conflict: text() }) },
+      'All configured buckets, with the settings that decide their quorums.',
+    ),
+  ),
   reports: rows({
     name: text(),
     vitals: orNull(vitalsJson, 'Null if the member did not answer.'),

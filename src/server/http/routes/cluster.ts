@@ -158,6 +158,9 @@ export function clusterRoutes(
       dev: node.devLinks !== null,
       latencyBounds: TRAFFIC_BOUNDS,
       ...(await node.status.overview()),
+      buckets: node
+        .listBuckets()
+        .map(({ name, settings: { n, r, w, conflict } }) => ({ name, settings: { n, r, w, conflict } })),
     }),
   })
 

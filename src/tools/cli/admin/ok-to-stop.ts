@@ -1,27 +1,40 @@
 // Implements `quorate cluster ok-to-stop`. A node may be stopped if the others can do without it: every member is
-// reachable, ready and complete, no membership change is running or pending, and no hints remain.
+// reachable, ready and complete, no membership change is running or pending, no hints remain, and every bucket keeps
+// its quorums (`outages.ts`).
 //
-// Invariant: whatever is unknown is an obstacle. The overview of the node at `--url` has all the facts, except that a node
-// of 0.10.0 does not say whether a member is complete. Each member's own `/readyz` is then asked.
+// Invariant: whatever the node at `--url` cannot answer is an obstacle.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
-import { bodyIn, expectJson, failure, hasOutageStatus, isFromNode, problemIn } from '../../command/answers.ts'
+import { expectJson, failure, hasOutageStatus, isFromNode, problemIn } from '../../command/answers.ts'
 import { CommandError, EXIT, NoAnswerError } from '../../command/exit-status.ts'
 import { BODY } from '../../command/bodies.ts'
-import type { ClusterStatus, MemberReport, MemberStatus } from '../../../support/schemas/status.ts'
+import type { ClusterStatus, MemberReport } from '../../../support/schemas/status.ts'
 import { counted, escapeText } from '../../command/text.ts'
-import { LOOKUP_TIMEOUT_MS } from '../connection/node-client.ts'
-import { withNode } from '../connection/node-command.ts'
-import { printJson, printStatus } from '../terminal/command-io.ts'
+import { LOOKUP_TIMEOUT_MS, type NodeClient } from '../connection/node-client.ts'
+import { type CommandIo, printJson, printStatus, warn } from '../terminal/command-io.ts'
 import { startProgress } from '../terminal/progress.ts'
-import type { ObserverOptions } from './change-observer.ts'
-import { addressOf } from './members.ts'
+import { type Ask, findOutages } from './outages.ts'
 import { heldBy, OVERVIEW, reportsIn, totalOf } from './overview.ts'
 
-type Context = Pick<ObserverOptions, 'node' | 'flags' | 'io'>
+export interface StopCheck {
+  readonly node: NodeClient
+  readonly io: CommandIo
+  readonly waits: boolean
+  readonly allowsOutage: boolean
+}
 
-const READINESS = '/readyz?quorum=true&complete=true'
+interface Verdict {
+  /** What may pass with time. */
+  readonly obstacles: readonly string[]
+  /** The buckets that a stop would take below their quorums. Waiting does not change those. */
+  readonly outages: readonly string[]
+  readonly mayHideBuckets?: boolean
+}
+
+const ACCEPT_OUTAGE =
+  'Waiting does not change these quorums. To accept that requests fail meanwhile, add --allow-outage.'
+const HIDDEN_BUCKETS =
+  'this node shows only the buckets that the token may read, so the others were not checked; use a token with read:* too'
 const POLL_MS = 500
 /**
  * How long `--wait` goes on while nothing answers at `--url`. A restarted node answers before it has loaded its data,
@@ -30,34 +43,39 @@ const POLL_MS = 500
 const SILENCE_MS_MAX = 60_000
 
 /** Throws unless a node may be stopped. With `waits`, it throws only for what waiting cannot cure. */
-export async function requireOkToStop(context: Context, waits: boolean): Promise<void> {
-  const { node, io } = context
-  const obstacles = waits ? await outwait(context) : await obstaclesNow(context)
+export async function requireOkToStop(check: StopCheck): Promise<void> {
+  const { node, io, waits, allowsOutage } = check
+  const verdict = waits ? await outwait(check) : await verdictNow(node)
+  const refused = allowsOutage ? [] : verdict.outages
+  const obstacles = [...verdict.obstacles, ...refused]
   const result = { ok: obstacles.length === 0, obstacles }
   if (!result.ok) {
     const lines = ['do not stop a node now:', ...obstacles.map((obstacle) => `  ${escapeText(obstacle)}`)]
+    if (refused.length > 0) lines.push(ACCEPT_OUTAGE)
     throw new CommandError(lines.join('\n'), EXIT.failed, node.isJson ? result : undefined)
   }
+  for (const outage of verdict.outages) warn(io, escapeText(outage))
+  if (verdict.mayHideBuckets) warn(io, HIDDEN_BUCKETS)
   if (node.isJson) await printJson(io, result)
   else printStatus(io, 'ok to stop one node: all members are reachable, ready and complete, and no hints remain')
 }
 
-/** Polls until no obstacle is left. */
-async function outwait(context: Context): Promise<readonly string[]> {
-  using progress = await startProgress(context.io, false, false)
+/** Polls until no obstacle is left, or an outage makes waiting useless. */
+async function outwait({ node, io, allowsOutage }: StopCheck): Promise<Verdict> {
+  using progress = await startProgress(io, false, false)
   let answeredAt = performance.now()
   for (; ; await delay(POLL_MS)) {
-    let obstacles: readonly string[]
+    let verdict: Verdict
     try {
-      obstacles = await obstaclesNow(context)
+      verdict = await verdictNow(node)
       answeredAt = performance.now()
     } catch (error) {
       const mayBeRestarting = performance.now() - answeredAt < SILENCE_MS_MAX
       if (!isSilence(error) || !mayBeRestarting) throw error
-      obstacles = [`${error.origin} does not answer`]
+      verdict = { obstacles: [`${error.origin} does not answer`], outages: [] }
     }
-    if (obstacles.length === 0) return obstacles
-    progress.update(null, `waiting, because ${obstacles.join('; ')}`)
+    if (verdict.obstacles.length === 0 || (verdict.outages.length > 0 && !allowsOutage)) return verdict
+    progress.update(null, `waiting, because ${verdict.obstacles.join('; ')}`)
   }
 }
 
@@ -65,24 +83,24 @@ function isSilence(error: unknown): error is NoAnswerError {
   return error instanceof NoAnswerError && !error.isTlsFailure
 }
 
-async function obstaclesNow(context: Context): Promise<readonly string[]> {
-  const { node } = context
-  const answer = await node.ask('GET', OVERVIEW, { timeoutMs: LOOKUP_TIMEOUT_MS })
-  if (hasOutageStatus(answer)) {
+async function verdictNow(node: NodeClient): Promise<Verdict> {
+  let notReady = ''
+  const ask: Ask = async (path, isExpected) => {
+    const answer = await node.ask('GET', path, { timeoutMs: LOOKUP_TIMEOUT_MS })
+    if (!hasOutageStatus(answer)) return expectJson(answer, isExpected, node.isJson)
     if (!isFromNode(answer)) throw new NoAnswerError(node.origin, failure(answer).message)
-    return [`the node at ${node.origin} is not ready: ${problemIn(answer)?.detail}`]
+    notReady = `the node at ${node.origin} is not ready: ${problemIn(answer)?.detail}`
+    return null
   }
-  const overview = expectJson(answer, BODY.overview, node.isJson)
-  const { cluster } = overview
-  const reports = reportsIn(overview)
-  const reported = [...obstaclesOfMembers(reports), ...obstaclesOfChanges(cluster)]
-  if (reported.length > 0 || reports.every(({ complete }) => complete)) return reported
-
-  // The member behind `--url` need not be reachable at the address that it advertises.
-  const readyHere = (await node.lookUp(READINESS, BODY.readiness))?.node
-  const others = cluster.members.filter((member) => member.name !== readyHere)
-  const probed = await Promise.all(others.map((member) => probe(context, member, cluster.id)))
-  return probed.filter((obstacle) => obstacle !== null)
+  const overview = await ask(OVERVIEW, BODY.overview)
+  if (overview === null) return { obstacles: [notReady], outages: [] }
+  const ofChanges = [...obstaclesOfChanges(overview.cluster)]
+  const obstacles = [...obstaclesOfMembers(reportsIn(overview)), ...ofChanges]
+  // A change moves the replicas, and may end an outage or begin one.
+  if (ofChanges.length > 0) return { obstacles, outages: [] }
+  const { found, isAnswered, mayHideBuckets } = await findOutages(ask, overview)
+  if (!isAnswered && obstacles.length === 0) obstacles.push(notReady)
+  return { obstacles, outages: found, mayHideBuckets }
 }
 
 function* obstaclesOfMembers(reports: readonly MemberReport[]): Generator<string> {
@@ -93,7 +111,7 @@ function* obstaclesOfMembers(reports: readonly MemberReport[]): Generator<string
     const unreached = vitals.unreachable.filter((other) => !silent.includes(other))
     if (unreached.length > 0) yield `${name} does not reach ${unreached.join(', ')}`
     if (vitals.notReady !== null) yield `${name} is not ready: ${vitals.notReady}`
-    if (progress.open > 0 || complete === false) yield `${name} is still receiving data`
+    if (progress.open > 0 || !complete) yield `${name} is still receiving data`
     if (progress.leaving > 0) yield `${name} is still handing over data`
   }
   for (const [target, parts] of Map.groupBy(reports.flatMap(heldBy), ({ node }) => node))
@@ -106,26 +124,4 @@ function* obstaclesOfChanges(cluster: ClusterStatus): Generator<string> {
     yield `a membership change is running${awaited.length > 0 ? `, and waits for ${awaited.join(', ')}` : ''}`
   }
   for (const pending of cluster.replacements) yield `the replacement of ${pending.member} by ${pending.with} is pending`
-}
-
-/**
- * Asks a member at its advertised address whether it is ready and complete, and returns the obstacle if there is one.
- * From this machine the address may lead to an unrelated server, so the probe checks who answers, and sends no token.
- */
-function probe({ node, flags, io }: Context, member: MemberStatus, clusterId: string): Promise<string | null> {
-  const { name } = member
-  return withNode({ ...flags, ...addressOf(member, flags, node.origin), token: '' }, io, async (direct) => {
-    const limit = { timeoutMs: LOOKUP_TIMEOUT_MS }
-    const unknown = `${name} does not answer at ${direct.origin} from this machine, so it may be incomplete`
-    try {
-      const health = bodyIn(await direct.ask('GET', '/healthz', limit), BODY.health)
-      if (health?.node !== name || health.clusterFingerprint !== fingerprintOf(clusterId)) return unknown
-      const readiness = await direct.ask('GET', READINESS, limit)
-      if (readiness.status === 200) return null
-      return `${name} is not ready: ${problemIn(readiness)?.detail ?? readiness.status}`
-    } catch (error) {
-      if (isSilence(error)) return unknown
-      throw error
-    }
-  })
 }

@@ -42,11 +42,12 @@ export function register(command: Command, io: CommandIo): void {
     )
   subcommand('ok-to-stop', 'exit with 0 if a node may be stopped, and otherwise say why not')
     .option('--wait', 'wait until a node may be stopped')
+    .option('--allow-outage', 'accept that a stop takes keys below their quorum')
     .addHelpText('after', OK_TO_STOP_HELP)
-    .action((_flags: unknown, check: Command) =>
+    .action(({ allowOutage = false }: { allowOutage?: boolean }, check: Command) =>
       withNode(nodeFlags(check), io, async (node) => {
         const { requireOkToStop } = await import('../admin/ok-to-stop.ts')
-        await requireOkToStop({ node, flags: nodeFlags(check), io }, isAwaited(check))
+        await requireOkToStop({ node, io, waits: isAwaited(check), allowsOutage: allowOutage })
       }),
     )
   subcommand('plan', 'show what a membership change would move, without making it')
@@ -400,8 +401,9 @@ const DESPITE_ROOM = 'go ahead even if the members have no room for the data'
 const WAIT = 'wait until all data has moved, and show progress'
 const OK_TO_STOP_HELP = `
 A node may be stopped if every member is reachable, ready and complete, no
-membership change is running or pending, and no hints remain. The token needs
-the scope monitor, and the command must reach each member's client address.
+membership change is running or pending, no hints remain, and the stop of any
+one host leaves each key as many replicas as its bucket's r and w need. --wait
+does not wait for that last condition. The token needs the scope monitor.
 --json prints "ok" and the "obstacles".`
 
 const HEAD = ['name', 'status', 'clients', 'peers', 'zone', 'weight', 'partitions', 'heard', 'storage', 'version']
