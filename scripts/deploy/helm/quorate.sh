@@ -16,12 +16,23 @@ admin() {
     kubectl exec -i "${POD:-quorate-0}" -- sh -c 'read -r token; QUORATE_TOKEN=$token exec node /app/dist/main.js "$@"' sh "$@"
 }
 
-# use_secret VALUE [RELEASE…]: restarts the pods with VALUE as their peer secret, one release after another (default: quorate). The value
-# goes into a new Secret, so that a pod which restarts keeps its old value until the rollout reaches it.
+# ready [--allow-outage]: waits until the next pod may be stopped. Without the option, it fails if a stop would take keys below their
+# quorum. The command in a pod of 0.11.0 neither checks that nor knows the option.
+ready() {
+  local help
+  help=$(admin cluster ok-to-stop --help) || return
+  [[ $help == *--allow-outage* ]] || set --
+  admin cluster ok-to-stop --wait "$@"
+}
+
+# use_secret [--allow-outage] VALUE [RELEASE…]: restarts the pods with VALUE as their peer secret, one release after another (default:
+# quorate). The value goes into a new Secret, so that a pod which restarts keeps its old value until the rollout reaches it.
 use_secret() {
+  if [[ ${1-} == --allow-outage ]]; then ready "$1" && shift; else ready; fi || return
   local value=$1 name=quorate-peer-$(openssl rand -hex 4) release
   shift
   (($# > 0)) || set -- quorate
   kubectl create secret generic "$name" --from-file secret=/dev/stdin <<<"$value" || return
-  for release; do admin cluster ok-to-stop --wait && deploy "$release" --set secrets.peer="$name" || return; done
+  # A refusal between two releases would leave them with different secrets.
+  for release; do deploy "$release" --set secrets.peer="$name" && ready --allow-outage || return; done
 }

@@ -67,42 +67,50 @@ deploy() {
 }
 
 # settled ZONE: waits until Swarm has updated the zone and every node is `ready`. Fails if Swarm paused the update or rolled it back.
+# It allows an outage, because a refusal between two zones would leave a rollout half done.
 settled() {
   local state
   state=$(_quorate_final_state "${1:?name a zone}") || return
   [[ $state == completed ]] || _quorate_report_failure "$1" "$state" || return
-  ready
+  ready --allow-outage
 }
 
-# ready: waits until the next node may be stopped. A dead member makes it wait forever, so replace or remove that one. The image's
-# health check cannot ask for this instead, because Swarm hides an unhealthy node from its peers.
+# ready [--allow-outage]: waits until the next node may be stopped. A dead member makes it wait forever, so replace or remove that one.
+# Without the option, it fails if a stop would take keys below their quorum. The image's health check cannot ask for this instead,
+# because Swarm hides an unhealthy node from its peers.
 ready() {
   local image
-  image=$(_quorate_checking_image) && QUORATE_IMAGE=$image quorate cluster ok-to-stop --wait </dev/null
+  if image=$(_quorate_checking_image); then
+    QUORATE_IMAGE=$image quorate cluster ok-to-stop --wait "$@" </dev/null
+  else
+    quorate cluster ok-to-stop --wait </dev/null
+  fi
 }
 
-# redeploy [OPTION…]: applies the stack file and the exported settings to one zone after another, and stops at the first failure.
+# redeploy [--allow-outage] [OPTION…]: waits until the cluster is `ready`. It then applies the stack file and the exported settings to
+# one zone after another, and stops at the first failure.
 redeploy() {
   local zone
+  if [[ ${1-} == --allow-outage ]]; then ready "$1" && shift; else ready; fi || return
   for zone in ${QUORATE_ZONES:-a b c}; do
     deploy "$zone" "$@" && settled "$zone" || return
   done
 }
 
-# upgrade [OPTION…]: moves one zone after another to $QUORATE_IMAGE, and stops at the first failure. The options go to
-# `docker service update`. A zone that already has the image is not updated, so running this again keeps its rollback target.
+# upgrade [--allow-outage] [OPTION…]: waits until the cluster is `ready`. It then moves one zone after another to $QUORATE_IMAGE, and
+# stops at the first failure. The other options go to `docker service update`. A zone that already has the image is not updated, so
+# running this again keeps its rollback target.
 upgrade() {
-  local zone state target=${QUORATE_IMAGE:?export it first} insecure=(--env-rm QUORATE_INSECURE)
-  # The variable changes in the same update as the image: an open node needs it, and an image that does not know it refuses it.
-  [[ -z ${QUORATE_INSECURE:-} ]] || insecure=(--env-add "QUORATE_INSECURE=$QUORATE_INSECURE")
+  local zone state target=${QUORATE_IMAGE:?export it first}
+  if [[ ${1-} == --allow-outage ]]; then ready "$1" && shift; else ready; fi || return
   for zone in ${QUORATE_ZONES:-a b c}; do
     if ! _quorate_has_image "$zone" "$target"; then
-      retry docker service update --detach --with-registry-auth --image "$target" "${insecure[@]}" "$@" "quorate-${zone}_node" || return
+      retry docker service update --detach --with-registry-auth --image "$target" "$@" "quorate-${zone}_node" || return
     fi
     state=$(_quorate_final_state "$zone") || return
     # A finished rollback is fine if it led to the target, as it does when the operator returns all zones to the previous image.
     { [[ $state == *completed ]] && _quorate_has_image "$zone" "$target"; } || _quorate_report_failure "$zone" "$state" || return
-    ready || return
+    ready --allow-outage || return
   done
 }
 
@@ -180,16 +188,15 @@ _quorate_final_state() {
   echo "$state"
 }
 
-# Prints an image that has `quorate cluster ok-to-stop`. The target of a rollback may lack it, but then a zone runs such an image, or
-# has it as its previous one.
+# Prints an image whose `ok-to-stop` checks quorums, and fails if there is none. That of 0.11.0 does not, but in a rollback a zone runs
+# a later image, or has it as its previous one.
 _quorate_checking_image() {
   local zone image images=${QUORATE_IMAGE:?export it first}
   local format='{{.Spec.TaskTemplate.ContainerSpec.Image}} {{with .PreviousSpec}}{{.TaskTemplate.ContainerSpec.Image}}{{end}}'
   for zone in ${QUORATE_ZONES:-a b c}; do images+=" $(docker service inspect -f "$format" "quorate-${zone}_node" 2>/dev/null || :)"; done
   for image in $images; do
-    [[ $(docker run --rm --network none "$image" cluster --help </dev/null) != *ok-to-stop* ]] || { echo "$image" && return; }
+    [[ $(docker run --rm --network none "$image" cluster ok-to-stop --help </dev/null) != *--allow-outage* ]] || { echo "$image" && return; }
   done
-  echo 'No image of these zones has `quorate cluster ok-to-stop`. Source the quorate.sh of the release that they run.' >&2
   return 1
 }
 

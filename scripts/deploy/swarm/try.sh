@@ -150,16 +150,13 @@ secure_an_open_stack() {
   local open=$QUORATE_CREDENTIALS/open.yml
   local -x QUORATE_URL=http://quorate:7480
   grep -Ev '^ +QUORATE_(AUTH_FILE|TLS_CERT|TLS_KEY):' stack.yml >"$open"
-  QUORATE_IMAGE=$TRY_PREVIOUS_IMAGE QUORATE_STACK_FILE=$open form
+  QUORATE_INSECURE=true QUORATE_IMAGE=$TRY_PREVIOUS_IMAGE QUORATE_STACK_FILE=$open form
   start_load "$QUORATE_URL" open
-  ! upgrade --no-resolve-image >/dev/null || fail 'refusing to run open without QUORATE_INSECURE'
-  ready >/dev/null
-  say 'Swarm has undone an upgrade without QUORATE_INSECURE'
-  QUORATE_INSECURE=true upgrade --no-resolve-image >/dev/null || fail 'upgrading the open stack'
+  upgrade --no-resolve-image >/dev/null || fail 'upgrading the open stack'
   say 'the open stack is upgraded'
   QUORATE_IMAGE=$TRY_PREVIOUS_IMAGE upgrade --no-resolve-image >/dev/null || fail 'rolling the open stack back'
   say 'the open stack is rolled back'
-  QUORATE_INSECURE=true upgrade --no-resolve-image >/dev/null || fail 'upgrading the open stack again'
+  upgrade --no-resolve-image >/dev/null || fail 'upgrading the open stack again'
   QUORATE_ALLOW_PLAIN_HTTP=true redeploy --resolve-image never >/dev/null || fail 'securing the open stack'
   say 'the stack is upgraded again, and has tokens'
   check_load

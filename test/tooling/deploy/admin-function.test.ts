@@ -1,6 +1,6 @@
-// The shell function `admin` of scripts/deploy/helm/quorate.sh, with a kubectl that runs the pod's command here.
+// The shell functions of scripts/deploy/helm/quorate.sh, with fakes of the tools that they run.
 
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -24,4 +24,19 @@ test.each([
     admin ${line}
     cat`
   expect(execFileSync('bash', ['-c', script], { cwd, input: 'input', encoding: 'utf8' })).toBe(expected)
+})
+
+test.each([
+  ['refuses an outage before it changes anything', '', true, 1, ''],
+  ['takes all releases if the outage is allowed', '--allow-outage', true, 0, 'create\na\nb\n'],
+  ['does not pass --allow-outage to a pod that lacks it', '--allow-outage', false, 0, 'create\na\nb\n'],
+])('use_secret %s', (_, option, checksQuorums, status, stdout) => {
+  const [help, passing] = checksQuorums ? ['--allow-outage', '--wait --allow-outage'] : ['--wait', '--wait']
+  const script = `source '${FUNCTIONS}'
+    admin() { if [[ $3 == --help ]]; then echo ${help}; else [[ \${*:3} == '${passing}' ]]; fi; }
+    openssl() { :; }
+    kubectl() { echo "$1"; }
+    deploy() { echo "$1"; }
+    use_secret ${option} value a b`
+  expect(spawnSync('bash', ['-c', script], { encoding: 'utf8' })).toMatchObject({ status, stdout })
 })

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { IS_RELEASE } from '../../suites.ts'
-import { CHART, environmentOf, HAS_HELM, helm, podOf, render, settingsOf } from './chart.ts'
+import { CHART, HAS_HELM, helm, podOf, render, settingsOf } from './chart.ts'
 import { Pods } from './pods.ts'
 
 describe.skipIf(!HAS_HELM)(
@@ -66,12 +66,6 @@ describe.skipIf(!HAS_HELM)(
       expect(settingsOf(resources)).toMatchObject(settings)
       expect(podOf(resources).spec).toMatchObject({ containers: [{ readinessProbe: { httpGet: { scheme: 'HTTP' } } }] })
       expect(podOf(resources).spec.volumes).toBeUndefined()
-    })
-
-    test('rolls an open release back to an image that refuses QUORATE_INSECURE', () => {
-      const open = ['--set', 'secrets.peer=,secrets.auth=,settings.QUORATE_INSECURE=null']
-      const resources = render('db', ...open, '--set-string', 'image.tag=0.10.0')
-      expect(environmentOf(resources, 'db', 0)).not.toHaveProperty('QUORATE_INSECURE')
     })
 
     test('can roll a first peer secret out', () => {

@@ -16,7 +16,8 @@ const CLUSTER = JSON.stringify({ name: 'b', members: MEMBERS.map((name) => ({ na
 
 /**
  * The first $FAILURES changes fail with $ERROR. An update of the service $ROLLS_BACK keeps its old image.
- * The image $LACKS_CHECK has no `ok-to-stop`. If $CHECK is set, that command is recorded and exits with it.
+ * If $CHECK is set, `ok-to-stop` is recorded with its image, and exits with it. If $OUTAGE is set, it fails without
+ * `--allow-outage`, which the images that match $LACKS_OPTION do not know. It also fails once the file `broken` exists.
  */
 const FAKE_DOCKER = String.raw`
   set -euo pipefail
@@ -31,8 +32,13 @@ const FAKE_DOCKER = String.raw`
     case "$*" in
       run*'cluster --json') echo "$CLUSTER" ;;
       run*' cluster '[lr]*) sed 's/.* cluster //' <<<"$*" >>changes ;;
-      run*' cluster --help') [[ $* == *" $LACKS_CHECK"[@\ ]* ]] || echo ok-to-stop ;;
-      run*' cluster ok-to-stop --wait') [[ -z $CHECK ]] || { sed 's/ cluster .*//' <<<"$*" | tail -1 >>changes; return "$CHECK"; } ;;
+      run*' ok-to-stop --help') [[ $* =~ \ ($LACKS_OPTION)[@\ ] ]] || echo --allow-outage ;;
+      run*' ok-to-stop --wait'*)
+        [[ -z $CHECK ]] || sed 's/ cluster .*//' <<<"$*" | tail -1 >>changes
+        if [[ $* =~ \ ($LACKS_OPTION)[@\ ] ]]; then [[ $last == --wait ]] || return 2
+        elif [[ -n $OUTAGE && $last == --wait ]]; then return 1; fi
+        [[ ! -e broken ]] || return 1
+        return $((CHECK)) ;;
       run*) ;;
       'secret inspect'*) [[ -e $last ]] ;;
       'secret create'*) cat >"$3" ;;
@@ -59,7 +65,7 @@ function run(commands: string, settings: Readonly<Record<string, string>> = {}):
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-swarm-'))
   onTestFinished(() => rmSync(cwd, { recursive: true }))
   const defaults = { FUNCTIONS, CLUSTER, QUORATE_IMAGE: 'new', FAILURES: '0', ERROR: OUT_OF_SEQUENCE, ROLLS_BACK: '' }
-  const env = { PATH: process.env['PATH'], CHECK: '', LACKS_CHECK: 'no-image', ...defaults, ...settings }
+  const env = { PATH: process.env['PATH'], CHECK: '', OUTAGE: '', LACKS_OPTION: 'no-image', ...defaults, ...settings }
   const { status, stderr } = spawnSync('bash', ['--norc', '-c', FAKE_DOCKER + commands], { cwd, env, encoding: 'utf8' })
   const changes = readFileSync(join(cwd, 'changes'), 'utf8').split('\n').filter(Boolean)
   return { status, stderr, changes, targets: changes.map((line) => line.split(' ').at(-1)) }
@@ -78,19 +84,29 @@ test.each([
 test.each([
   ['upgrade', '_node'],
   ['redeploy', ''],
-])('%s takes the next zone only after ok-to-stop has succeeded', (command, suffix) => {
+])('%s takes each zone only after ok-to-stop has succeeded', (command, suffix) => {
   const [a, b] = ['a', 'b'].map((zone) => `quorate-${zone}${suffix}`)
-  expect(run(command, { CHECK: '0', QUORATE_ZONES: 'a b' })).toMatchObject({ status: 0, targets: [a, 'new', b, 'new'] })
-  expect(run(command, { CHECK: '1' })).toMatchObject({ status: 1, targets: [a, 'new'] })
+  const targets = ['new', a, 'new', b, 'new']
+  expect(run(command, { CHECK: '0', QUORATE_ZONES: 'a b' })).toMatchObject({ status: 0, targets })
+  expect(run(command, { CHECK: '1' })).toMatchObject({ status: 1, targets: ['new'] })
+  expect(run(`sleep() { : >broken; }; ${command}`, { CHECK: '0' })).toMatchObject({
+    status: 1,
+    targets: ['new', a, 'new'],
+  })
 })
 
-test('a rollback to an image without ok-to-stop checks with an image that has it, and stops if there is none', () => {
-  const settings = { CHECK: '0', LACKS_CHECK: 'new', QUORATE_ZONES: 'a' }
-  const withPrevious = run('echo new@sha256:2 old@sha256:1 >quorate-a_node.image; ready', settings)
-  expect(withPrevious).toMatchObject({ status: 0, targets: ['old@sha256:1'] })
-  const without = run('echo new@sha256:2 >quorate-a_node.image; ready', settings)
-  expect(without).toMatchObject({ status: 1, changes: [] })
-  expect(without.stderr).toContain('No image')
+test.each(['upgrade', 'redeploy'])('%s refuses an outage before its first stop, or not at all', (command) => {
+  expect(run(command, { OUTAGE: 'yes' })).toMatchObject({ status: 1, changes: [] })
+  const allowed = run(`${command} --allow-outage --quiet`, { OUTAGE: 'yes' })
+  expect(allowed).toMatchObject({ status: 0, changes: Array(3).fill(expect.stringContaining(' --quiet ')) })
+  expect(allowed.changes.join()).not.toContain('--allow-outage')
+})
+
+test('a rollback checks quorums with a later image, and an image that lacks the option is not given it', () => {
+  const settings = { OUTAGE: 'yes', LACKS_OPTION: 'new', QUORATE_ZONES: 'a' }
+  expect(run('upgrade', settings)).toMatchObject({ status: 1, changes: [] })
+  expect(run('upgrade --allow-outage', settings)).toMatchObject({ status: 0, targets: ['quorate-a_node'] })
+  expect(run('redeploy --allow-outage', { ...settings, LACKS_OPTION: 'new|old' })).toMatchObject({ status: 0 })
 })
 
 test('retry gives up after ten attempts with the error and status of docker', () => {
@@ -112,14 +128,6 @@ test('a repeated upgrade updates no zone twice, which would replace its rollback
     status: 0,
     targets: ['quorate-a_node', 'quorate-b_node', 'quorate-c_node'],
   })
-})
-
-test.each([
-  ['true', '--image new --env-add QUORATE_INSECURE=true '],
-  ['', '--image new --env-rm QUORATE_INSECURE '],
-])('with QUORATE_INSECURE=%s, an upgrade changes the variable together with the image', (QUORATE_INSECURE, options) => {
-  const { changes } = run('upgrade', { QUORATE_INSECURE, QUORATE_ZONES: 'a' })
-  expect(changes).toEqual([expect.stringContaining(options)])
 })
 
 test('an upgrade stops at a zone that Swarm rolled back, and can be undone from there', () => {

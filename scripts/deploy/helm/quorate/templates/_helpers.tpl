@@ -70,14 +70,10 @@ QUORATE_TLS_CA: /etc/quorate/tls/ca.crt
 {{- end }}
 {{- end -}}
 
-{{/* Fails before a rollout would stop at a pod that refuses to run open. Images before 0.11.0 do not know QUORATE_INSECURE, and the
-version of an image with another kind of tag is unknown. */}}
+{{/* Fails before a rollout would stop at a pod that refuses to run open. It takes a map of settings. */}}
 {{- define "quorate.refuseOpenPods" -}}
-{{- $isSecured := and .settings.QUORATE_AUTH_FILE .settings.QUORATE_SECRET_FILE -}}
-{{- if and (regexMatch `^v?\d+\.\d+\.\d+$` .tag) (not (or $isSecured .settings.QUORATE_INSECURE .settings.QUORATE_CONFIG)) -}}
-{{- if semverCompare ">=0.11.0" .tag -}}
+{{- if not (or (and .QUORATE_AUTH_FILE .QUORATE_SECRET_FILE) .QUORATE_INSECURE .QUORATE_CONFIG) -}}
 {{- fail "Without secrets.auth or secrets.peer, any pod could read all data. Name both Secrets, or add --set settings.QUORATE_INSECURE=true." -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}
 

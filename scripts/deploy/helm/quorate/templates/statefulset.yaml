@@ -9,7 +9,7 @@
 {{- $_ := set $settings $name $value -}}
 {{- end -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
-{{- include "quorate.refuseOpenPods" (dict "settings" $settings "tag" $tag) -}}
+{{- include "quorate.refuseOpenPods" $settings -}}
 # This is apart from the pod template, so that removing the value after the first installation restarts no pod.
 apiVersion: v1
 kind: ConfigMap
@@ -111,7 +111,6 @@ spec:
             failureThreshold: 6
           # "joined" stops a rollout at a pod that reaches no majority, and "complete" keeps a rollout or a drain from stopping a second replica
           # during a rebuild. "quorum" is left out, because it can fail on every pod at once, while they could still serve with fallbacks.
-          # An image ignores a check that it does not know.
           readinessProbe:
             httpGet: { path: '/readyz?joined=true&complete=true', port: 7480, scheme: {{ $scheme }} }
             periodSeconds: 5
