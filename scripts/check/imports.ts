@@ -46,9 +46,8 @@ export function importViolations(
   // For cycle detection: the first import between each two modules, and between each two layers or files of a module.
   const edges = new Map<string, Map<string, Violation>>()
   const addEdge = (from: string, to: string, source: Source, start: number): void => {
-    const targets = edges.get(from) ?? new Map<string, Violation>()
+    const targets = edges.getOrInsert(from, new Map())
     if (!targets.has(to)) targets.set(to, violation(source, start, ''))
-    edges.set(from, targets)
   }
   for (const source of sources) {
     const from = moduleOf(source.path)

@@ -140,8 +140,6 @@ export class Audit {
   }
 
   #log(key: string): KeyLog {
-    let log = this.#keys.get(key)
-    if (log === undefined) this.#keys.set(key, (log = { writes: new Map(), fresh: new Set() }))
-    return log
+    return this.#keys.getOrInsertComputed(key, () => ({ writes: new Map(), fresh: new Set() }))
   }
 }

@@ -36,8 +36,7 @@ export class Latencies {
 
   note(dueAt: number, tookMs: number): void {
     const window = Math.floor(dueAt / WINDOW_MS)
-    let histogram = this.#windows.get(window)
-    if (histogram === undefined) this.#windows.set(window, (histogram = createHistogram()))
+    const histogram = this.#windows.getOrInsertComputed(window, () => createHistogram())
     histogram.record(Math.max(1, Math.round(tookMs * 1000)))
   }
 

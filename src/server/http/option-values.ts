@@ -122,17 +122,18 @@ export const COUNT: OptionType<number> = {
   schema: Type.Integer({ minimum: 0 }),
 }
 
-const RFC_3339 = /^(\d{4}-\d\d-\d\d)[Tt]\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:[Zz]|[+-]\d\d:\d\d)$/
+const RFC_3339 = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:[Zz]|[+-]\d\d:\d\d)$/
 
 /** Parses to milliseconds since 1970. */
 export const DATE_TIME: OptionType<number> = {
   wanted: 'an RFC 3339 time such as 2030-01-02T03:04:05Z',
   parse(text) {
-    const day = RFC_3339.exec(text)?.[1]
-    // `Date` reads February 30 as a day in March.
-    if (day === undefined || !new Date(day).toJSON()?.startsWith(day)) return undefined
-    const ms = Date.parse(text)
-    return Number.isNaN(ms) ? undefined : ms
+    if (!RFC_3339.test(text)) return undefined
+    try {
+      return Temporal.Instant.from(text).epochMilliseconds
+    } catch {
+      return undefined
+    }
   },
   schema: Type.String(),
   pattern: RFC_3339,

@@ -1,5 +1,6 @@
 // `quorate lock`: runs a command while it holds a lock in an atomic bucket.
 
+import { convertProcessSignalToExitCode } from 'node:util'
 import { type Command, InvalidArgumentError } from 'commander'
 import { lockTtlWarning } from '../../../clients/client/arguments.ts'
 import { messageOf } from '../../../clients/client/errors/errors.ts'
@@ -10,7 +11,6 @@ import { parseDuration } from '../../../support/config/units.ts'
 import { type CommandIo, printStatus, warn } from '../terminal/command-io.ts'
 import { secondsUpTo } from '../arguments/flag-values.ts'
 import { GuardedCommand, onSignals } from '../processes/guarded-command.ts'
-import { statusOfSignal } from '../processes/signals.ts'
 import { addNodeFlags, clientFor, nodeFlags, type NodeFlags } from '../connection/node-command.ts'
 
 interface LockFlags {
@@ -93,7 +93,7 @@ async function runLocked(job: Job, flags: NodeFlags, io: CommandIo): Promise<voi
     await guard(child, lock, killAfter * 1000, io)
   } catch (error) {
     if (interrupted.signal.aborted)
-      throw new CommandError('', statusOfSignal(interrupted.signal.reason as NodeJS.Signals))
+      throw new CommandError('', convertProcessSignalToExitCode(interrupted.signal.reason as NodeJS.Signals))
     throw error instanceof QuorateError ? failureOf(error, flags.json === true) : error
   } finally {
     await client.close()

@@ -1,6 +1,7 @@
 // `quorate watch`: prints the state of a key, or of a bucket's keys, and then a line for each change.
 
 import { isUtf8 } from 'node:buffer'
+import { convertProcessSignalToExitCode } from 'node:util'
 import type { Command } from 'commander'
 import {
   type Bucket,
@@ -15,7 +16,6 @@ import { type CommandIo, printIfRead, warn } from '../terminal/command-io.ts'
 import { formatSize } from '../terminal/display.ts'
 import { integer, shard, SHARD_HELP } from '../arguments/flag-values.ts'
 import { onSignals } from '../processes/guarded-command.ts'
-import { statusOfSignal } from '../processes/signals.ts'
 import { valueFields } from '../keys/key-report.ts'
 import { addNodeFlags, clientFor, type NodeFlags } from '../connection/node-command.ts'
 
@@ -76,7 +76,7 @@ async function watch(bucket: string, key: string | undefined, flags: WatchFlags,
     }
     // With `--limit`, an interruption fails, so that a script does not conclude that all changes have arrived.
     if (flags.limit !== undefined && interrupted.signal.aborted)
-      throw new CommandError('', statusOfSignal(interrupted.signal.reason as NodeJS.Signals))
+      throw new CommandError('', convertProcessSignalToExitCode(interrupted.signal.reason as NodeJS.Signals))
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     const { code, message, problem, status = 400 } = error

@@ -1,5 +1,6 @@
 // `quorate delete --prefix`: asks for confirmation, and runs the client's `deletePrefix` with a display of its progress.
 
+import { convertProcessSignalToExitCode } from 'node:util'
 import {
   type Bucket,
   type Client,
@@ -20,7 +21,6 @@ import type { KeyFlags } from './key-command.ts'
 import { LOOKUP_TIMEOUT_MS } from '../connection/node-client.ts'
 import { clientFor } from '../connection/node-command.ts'
 import { startProgress } from '../terminal/progress.ts'
-import { statusOfSignal } from '../processes/signals.ts'
 
 export interface PrefixFlags extends KeyFlags {
   readonly r?: Level
@@ -101,7 +101,7 @@ async function runPages(
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     const { code, message, problem, outcome, deleted = 0 } = error
-    const status = signal.aborted ? statusOfSignal(signal.reason as NodeJS.Signals) : statusOf(error)
+    const status = signal.aborted ? convertProcessSignalToExitCode(signal.reason as NodeJS.Signals) : statusOf(error)
     const facts = { code, detail: message, ...problem, outcome, deleted }
     throw new CommandError(`${code}: ${message}`, status, json ? facts : undefined)
   } finally {

@@ -6,10 +6,11 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
+import { convertProcessSignalToExitCode } from 'node:util'
 import { escapeText, quote } from '../../command/text.ts'
 import { type CommandIo, printStatus } from '../terminal/command-io.ts'
 import { onNpmGone } from './npm-parent.ts'
-import { ignoresHangUp, statusOfSignal } from './signals.ts'
+import { ignoresHangUp } from './signals.ts'
 
 const FORWARDED: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR2']
 const FROM_TERMINAL: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT']
@@ -39,7 +40,9 @@ export class GuardedCommand {
     this.ended = new Promise<number>((resolve, reject) => {
       this.#child = spawn(program, args, { stdio: 'inherit', env: { ...io.env, ...env }, detached: this.#hasGroup })
       this.#child.on('error', reject)
-      this.#child.once('exit', (code, signal) => resolve(signal === null ? (code ?? 0) : statusOfSignal(signal)))
+      this.#child.once('exit', (code, signal) =>
+        resolve(signal === null ? (code ?? 0) : convertProcessSignalToExitCode(signal)),
+      )
     }).catch((error: NodeJS.ErrnoException) => {
       const isMissing = error.code === 'ENOENT'
       const why = isMissing ? 'no such program; for a shell command, use sh -c' : escapeText(error.message)

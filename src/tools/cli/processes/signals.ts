@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { isatty } from 'node:tty'
+import { convertProcessSignalToExitCode } from 'node:util'
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
@@ -40,7 +41,7 @@ export function exitOnUnhandledStop(): void {
   exitIfStopWasMissed()
   for (const signal of STOP_SIGNALS) {
     process.on(signal, () => {
-      if (process.listenerCount(signal) === 1) exitAtOnce(statusOfSignal(signal))
+      if (process.listenerCount(signal) === 1) exitAtOnce(convertProcessSignalToExitCode(signal))
     })
   }
 }
@@ -54,7 +55,7 @@ export function exitIfStopWasMissed(): void {
   if (process.pid !== 1) return
   const caught = caughtSignals()
   const [missed, other] = STOP_SIGNALS.filter((signal) => (caught & (1 << (constants.signals[signal] - 1))) === 0)
-  if (missed !== undefined && other === undefined) exitAtOnce(statusOfSignal(missed))
+  if (missed !== undefined && other === undefined) exitAtOnce(convertProcessSignalToExitCode(missed))
 }
 
 /** A bit mask of the signals from 1 to 16 that this process has handlers for, or 0 on a system without `/proc`. */
@@ -67,10 +68,7 @@ function caughtSignals(): number {
   }
 }
 
-/** The exit status that a shell reports for a process that this signal has ended. */
-export function statusOfSignal(signal: NodeJS.Signals): number {
-  return 128 + constants.signals[signal]
-}
+export { convertProcessSignalToExitCode as statusOfSignal }
 
 /**
  * Exits even if a thread is blocked. `process.exit` waits for the thread pool, where a pipe or a hung disk can block
