@@ -13,7 +13,7 @@ import { makeSources } from '../installers/sources.ts'
 import { startServers } from './servers.ts'
 
 const RUNTIMES = ['bun@1', 'deno@2']
-const FRAMEWORKS = ['express@5', 'express-session@1', 'keyv@5', 'unstorage@1']
+const FRAMEWORKS = ['express@5', 'express-session@1', 'keyv@6', 'unstorage@1']
 const COMMANDS = [
   'bun client.mjs',
   'bun adapters.mjs',

@@ -1,8 +1,8 @@
 // KeyvQuorate under Keyv's own test suite, Keyv 5 and 6, and cache-manager.
 
 import { createCache } from 'cache-manager'
-import Keyv5 from 'keyv'
-import Keyv6 from 'keyv6'
+import Keyv6 from 'keyv'
+import Keyv5 from 'keyv5'
 import * as vitest from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { until } from '../../../scripts/harness/waiting.ts'

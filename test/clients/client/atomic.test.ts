@@ -262,7 +262,7 @@ test('export and import, and backup and restore, keep an atomic bucket', async (
 test('Keyv and unstorage work in an atomic bucket, and the session store refuses it', async () => {
   await db.createBucket('adapted', { conflict: 'atomic' })
   const options = { client: db, bucket: 'adapted' }
-  const keyv = new Keyv({ store: new KeyvQuorate(options), throwOnErrors: true })
+  const keyv = new Keyv({ store: new KeyvQuorate(options) })
   await keyv.set('a', { n: 1 }, 3_600_000)
   expect([await keyv.get('a'), await keyv.delete('a'), await keyv.delete('a')]).toEqual([{ n: 1 }, true, false])
   const storage = createStorage({ driver: quorateDriver(options) })

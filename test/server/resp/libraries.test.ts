@@ -145,7 +145,8 @@ it('@keyv/redis and cache-manager store, find and delete many keys at once', WIT
   ])
   expect(await keyv.getMany(['a', 'b', 'c', 'd'])).toEqual([{ n: 1 }, 2, 3, undefined])
   expect(await keyv.hasMany(['a', 'd'])).toEqual([true, false])
-  expect([await keyv.deleteMany(['a', 'b']), await keyv.has('a'), await keyv.has('c')]).toEqual([true, false, true])
+  expect(await keyv.deleteMany(['a', 'b'])).toEqual([true, true])
+  expect([await keyv.has('a'), await keyv.has('c')]).toEqual([false, true])
   await keyv.clear()
   expect(await keyv.get('c')).toBeUndefined()
 })
@@ -153,7 +154,8 @@ it('@keyv/redis and cache-manager store, find and delete many keys at once', WIT
 it('@keyv/redis stores nothing of more than 256 keys or 1 MiB, except in a cache', WITHIN, async () => {
   await configure(cluster, 'redis-7', { preset: 'cache', w: 'all' })
   for (const database of [3, 7]) {
-    const keyv = createKeyv(`redis://127.0.0.1:${portOf(0)}/${database}`).on('error', () => {})
+    const keyv = createKeyv(`redis://127.0.0.1:${portOf(0)}/${database}`)
+    keyv.on('error', () => {})
     onTestFinished(() => keyv.disconnect())
     for (const [count, value] of [
       [257, 'small'],

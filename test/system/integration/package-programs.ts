@@ -35,8 +35,8 @@ void main()
 export const WITH_FRAMEWORKS = `
 import type { SessionStore } from '@fastify/session'
 import session from 'express-session'
-import Keyv5, { type KeyvStoreAdapter } from 'keyv'
-import Keyv6 from 'keyv6'
+import Keyv6 from 'keyv'
+import Keyv5, { type KeyvStoreAdapter } from 'keyv5'
 import { KeyvQuorate } from 'quorate/keyv'
 import { QuorateStore } from 'quorate/session'
 import quorateDriver from 'quorate/unstorage'

@@ -415,7 +415,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
   })
 
   it('fit the types of their frameworks', async () => {
-    for (const name of ['@fastify/session', '@types/express-session', 'keyv', 'keyv6', 'unstorage']) lend(name)
+    for (const name of ['@fastify/session', '@types/express-session', 'keyv', 'keyv5', 'unstorage']) lend(name)
     // unstorage's declarations import all its optional peers.
     expect(await compile({ 'frameworks.mts': WITH_FRAMEWORKS }, { skipLibCheck: true, noEmit: true })).toBe('')
   })

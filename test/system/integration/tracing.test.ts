@@ -1,14 +1,18 @@
 // Real nodes with an OpenTelemetry SDK loaded as the manual describes.
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SpanStatusCode } from '@opentelemetry/api'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import manifest from '../../../package.json' with { type: 'json' }
+import { PROJECT } from '../../../scripts/check/process.ts'
 import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
-import type { RecordedSpan } from './tracing-sdk.ts'
+import type { RecordedSpan } from './span-exporter.ts'
 
+const PAGE = readFileSync(join(PROJECT, 'docs/operations/monitoring.md'), 'utf8')
+const [, INSTALLED = '', SETUP = ''] = /^## Traces\n.*?^npm install (.*?)\n.*?^```js\n(.*?)^```/ms.exec(PAGE) ?? []
 const CALLER = '00f067aa0ba902b7'
 /** As long as a `tracestate` may be. */
 const STATE = `rojo=${'r'.repeat(250)},congo=${'c'.repeat(250)}`
@@ -19,7 +23,10 @@ let cluster: TestCluster
 
 beforeAll(async () => {
   writeFileSync(file, '')
-  const sdk = join(import.meta.dirname, 'tracing-sdk.ts')
+  const sdk = join(folder, 'tracing.mjs')
+  const recording = `import { exporter } from '${import.meta.resolve('./span-exporter.ts')}'`
+  writeFileSync(sdk, SETUP.replace(/^const exporter = .*/m, recording))
+  symlinkSync(join(PROJECT, 'node_modules'), join(folder, 'node_modules'), 'junction')
   const env = { NODE_OPTIONS: `--import "${sdk}"`, SPANS_FILE: file }
   cluster = await startCluster({ nodes: 3, args: SLOW_FAILURE_DETECTION, env })
 }, 120_000)
@@ -46,6 +53,14 @@ async function send(method: string, path: string, traceId: string | null, flags 
   await response.arrayBuffer()
   return response.status
 }
+
+test('the manual installs the packages that its setup imports, and this project installs them together', () => {
+  const packages = INSTALLED.split(' ')
+  expect(packages).toEqual(SETUP.match(/(?<=from ')[^']+/g))
+  expect(Object.keys({ ...manifest.dependencies, ...manifest.devDependencies })).toEqual(
+    expect.arrayContaining(packages),
+  )
+})
 
 test.each([
   ['PUT', 'w', 'quorate.put', 'quorate.replica.write', 'stored', 'a'],

@@ -1,7 +1,7 @@
-// A user's SDK setup for the tracing test: it appends every finished span to a file as a line of JSON.
+// The exporter of the tracing test: it appends every finished span to a file as a line of JSON.
 
 import { appendFileSync } from 'node:fs'
-import { NodeTracerProvider, SimpleSpanProcessor, type SpanExporter } from '@opentelemetry/sdk-trace-node'
+import type { SpanExporter } from '@opentelemetry/sdk-trace'
 
 export interface RecordedSpan {
   name: string
@@ -13,7 +13,7 @@ export interface RecordedSpan {
   state: string | undefined
 }
 
-const exporter: SpanExporter = {
+export const exporter: SpanExporter = {
   export(spans, done) {
     for (const span of spans) {
       const { name, attributes, status, parentSpanContext } = span
@@ -31,5 +31,3 @@ const exporter: SpanExporter = {
   },
   shutdown: () => Promise.resolve(),
 }
-
-new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register()
