@@ -11,7 +11,7 @@ FROM node:26-bookworm-slim AS base
 WORKDIR /app
 COPY package.json package-lock.json ./
 
-# No package needs its install script, because the base image supplies the Node.js runtime.
+# No package needs its install script, and the build has to wait for the sources.
 FROM base AS build
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY tsconfig.json ./
