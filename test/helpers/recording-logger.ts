@@ -5,6 +5,7 @@ import type { Logger } from '../../src/support/telemetry/log.ts'
 export interface RecordingLogger extends Logger {
   readonly lines: Record<string, unknown>[]
   text(): string
+  child(): RecordingLogger
 }
 
 export function recordingLogger(): RecordingLogger {
@@ -13,6 +14,9 @@ export function recordingLogger(): RecordingLogger {
   return {
     lines,
     text: () => JSON.stringify(lines),
+    child() {
+      return this
+    },
     debug() {},
     info: at('info'),
     warn: at('warn'),

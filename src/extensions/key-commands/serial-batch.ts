@@ -222,7 +222,8 @@ class WorkingCopy {
     if (step.op === 'program' && step.content && interpret && !job.isOver) {
       const ran = interpret(step.content.bytes, cell, this.#nowMs, REPLY_BYTES_MAX - replyBytes)
       const content = { contentType: '', meta: NO_META, bytes: ran.reply }
-      const result = { ...applyStep(ran.cell, GET, this.#nowMs).result, status: 'done', content } as const
+      const existed = cell.value !== null
+      const result = { ...applyStep(ran.cell, GET, this.#nowMs).result, status: 'done', existed, content } as const
       return this.#record(at, ran.cell, result, replyBytes + ran.reply.length)
     }
     const next = applyStep(cell, step, this.#nowMs)

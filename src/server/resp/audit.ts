@@ -1,6 +1,7 @@
 // The audit line of a Redis command: one for a command that deletes many keys, or that is slow.
 
-import { type AuditLog, MANY_KEYS } from '../service/audit-log.ts'
+import type { AuditLog } from '../service/audit-log.ts'
+import { MANY_KEYS } from '../service/deletion-counts.ts'
 import type { AuditNote } from './commands/command.ts'
 import { isFailure } from './failures.ts'
 import type { Target } from './key-operation.ts'
@@ -19,7 +20,7 @@ export function auditCommand(audit: AuditLog, ended: EndedCommand, reply: Reply,
   const { command, target, requestBytes, waitsOnPurpose } = ended
   const deleted = ended.deleted ?? manyDeleted(command, reply)
   if (deleted === undefined && (waitsOnPurpose || !audit.isSlow(ms))) return
-  audit.write(deleted === undefined ? 'slow' : 'deletion', {
+  const isWritten = audit.write(deleted === undefined ? 'slow' : 'deletion', {
     tokenName: target.principal.name,
     operation: command.toUpperCase(),
     bucket: command === 'flushall' ? undefined : target.bucket,
@@ -30,6 +31,10 @@ export function auditCommand(audit: AuditLog, ended: EndedCommand, reply: Reply,
     responseBytes: ended.reply === null ? 0 : sizeOf(ended),
     ms,
   })
+  // A flush subtracts its keys as it goes.
+  if (!isWritten || deleted === undefined || ended.deleted !== undefined) return
+  const { principal, bucket, caller } = target
+  audit.deletions.subtract({ tokenName: principal.name, bucket, client: caller.address }, deleted)
 }
 
 function manyDeleted(command: string, reply: Reply): number | undefined {

@@ -1,10 +1,12 @@
 // Writes one line that says who made a call and how it ended. Calls that need `admin`, calls that delete many keys,
-// refused calls and slow ones get a line. A line never holds a token or a key.
+// refused calls and slow ones get a line. A line never holds a token or a key. Many keys that are deleted in any
+// other way share a line (`deletion-counts.ts`).
 //
 // Each kind of line has a budget per token, and clients without a valid token share one. A flood of refusals therefore
 // hides neither an administrative call nor another token's refusal.
 
 import type { Logger } from '../../support/telemetry/log.ts'
+import { DeletionCounts, type DeletionCountsDeps } from './deletion-counts.ts'
 import { BUCKET_BYTES_MAX } from './limits.ts'
 
 /** What a client asked for. */
@@ -52,8 +54,6 @@ export const AUDIT_KINDS = {
 
 export type AuditKind = keyof typeof AUDIT_KINDS
 
-/** A call that names each key that it deletes gets a line from this number of keys. */
-export const MANY_KEYS = 100
 /** Tokens come and go, so the budgets are reset if there are ever this many. */
 const BUDGETS_MAX = 32_768
 
@@ -71,6 +71,7 @@ interface Budget {
 }
 
 export class AuditLog {
+  readonly deletions: DeletionCounts
   readonly #logger: Logger | null
   readonly #monotonic: () => number
   readonly #settings: AuditSettings
@@ -80,10 +81,18 @@ export class AuditLog {
     logger: Logger | null,
     monotonic: () => number,
     settings: AuditSettings = { slowMs: 0, logsEveryRequest: false },
+    setTimer: DeletionCountsDeps['setTimer'] = () => {},
   ) {
     this.#logger = logger
     this.#monotonic = monotonic
     this.#settings = settings
+    // These lines need no budget, because each stands for many calls.
+    this.deletions = new DeletionCounts({
+      monotonic,
+      setTimer,
+      report: ({ tokenName, ...rest }) =>
+        logger?.info({ audit: 'deletion', tokenName, operation: 'delete', ...rest }, AUDIT_KINDS.deletion.message),
+    })
   }
 
   get logsEveryRequest(): boolean {
@@ -95,12 +104,13 @@ export class AuditLog {
     return slowMs > 0 && ms >= slowMs
   }
 
-  write(kind: AuditKind, { tokenName, operation, bucket, member, ms, ...rest }: AuditLine): void {
+  /** Returns false if the line is over its budget. */
+  write(kind: AuditKind, { tokenName, operation, bucket, member, ms, ...rest }: AuditLine): boolean {
     const { level, message, linesMax } = AUDIT_KINDS[kind]
     const budget = this.#budget(`${kind} ${tokenName ?? ''}`)
     if (++budget.lines > linesMax) {
       budget.suppressed++
-      return
+      return false
     }
     const fields = {
       audit: kind,
@@ -115,6 +125,7 @@ export class AuditLog {
     }
     budget.suppressed = 0
     this.#logger?.[level](fields, message)
+    return true
   }
 
   #budget(key: string): Budget {

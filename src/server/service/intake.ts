@@ -15,6 +15,7 @@ import type { NodeApi } from '../node/node.ts'
 import { type Admission, OVERLOADED, type Work } from './admission.ts'
 import { applyDeadline } from './checks.ts'
 import { bytesOf, countOutcome, countRequest } from './costs.ts'
+import { keysDeletedBy } from './deleted-keys.ts'
 import { METHODS, type MethodDeps, type MethodRules } from './methods.ts'
 import type { NewBuckets } from './new-buckets.ts'
 import type { Caller, Rejected, RequestOf, ResultOf } from './requests.ts'
@@ -58,6 +59,13 @@ export class Intake {
     this.admit(new Operation(this, method, request, options, items, receiver, load))
   }
 
+  countDeleted({ principal, bucket, caller }: RequestOf<Method>, keys: number): void {
+    const deleter = { tokenName: principal.name, bucket, client: caller?.address }
+    this.deps.access.audit.deletions.add(deleter, keys, this.#members)
+  }
+
+  readonly #members = (): number => (knowsCluster(this.node) ? this.node.status.peers().length + 1 : 1)
+
   /** Admission control calls `Operation.start` when it is the operation's turn, or `Operation.refuse`. */
   admit(operation: Operation): void {
     if (this.#admission === null) operation.start(null)
@@ -91,6 +99,12 @@ export class Intake {
     if (preparing !== null) operation.postpone(preparing)
     return preparing !== null
   }
+}
+
+/** A node that has not started or has stopped has no status to ask. */
+function knowsCluster(node: IntakeNode): boolean {
+  const readiness = node.readiness()
+  return readiness.ready || readiness.serves !== undefined
 }
 
 /** One call, as admission control and the coordinator see it. */
@@ -195,6 +209,8 @@ class Operation implements Work, Call {
     const { resultOf } = METHODS[this.method] as MethodRules<Method>
     this.#release?.()
     countOutcome(this.#load, outcome)
+    const deleted = keysDeletedBy(this.method, this.options, outcome, this.#intake.node)
+    if (deleted > 0) this.#intake.countDeleted(this.#request, deleted)
     this.#receiver.resolve(resultOf(outcome, this.#requestAt(at), this.#intake.deps), at)
   }
 
@@ -214,8 +230,7 @@ class Operation implements Work, Call {
     // A transaction may wait for any replicas, and for locks.
     if (this.method === 'transact') return 'transaction'
     // A node that has stopped cannot place a key, and its coordinator refuses the operation.
-    const readiness = node.readiness()
-    if (!readiness.ready && readiness.serves === undefined) return 'not-ready'
+    if (!knowsCluster(node)) return 'not-ready'
     const { permission } = METHODS[this.method]
     const { settings } = node.getBucket(bucket)
     const replicas = key === undefined ? 'any' : node.status.place(bucket, key).preferenceList.toSorted().join()

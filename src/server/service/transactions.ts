@@ -13,6 +13,7 @@ import { isReading } from '../../extensions/key-commands/model/steps.ts'
 import type { NodeApi } from '../node/node.ts'
 import type { AccessControl } from './access-control.ts'
 import { checkKey, checkNames, checkReady } from './checks.ts'
+import { countingDeletions } from './deleted-keys.ts'
 import { withValidExpiry } from './late-copies.ts'
 import { type ServiceLimits, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX } from './limits.ts'
 import {
@@ -73,9 +74,8 @@ export function transactOptions(
     ops.push({ ...options, op: one.op, precondition: one.precondition })
   }
   const [key] = keys
-  return key === undefined
-    ? NO_KEYS
-    : { bucket, key, keys, ops, valueBytesMax, commitMs, timeoutMs: 0, ...(program && { program, onlyOverwrites }) }
+  const ofProgram = program && { program: countingDeletions(program), onlyOverwrites }
+  return key === undefined ? NO_KEYS : { bucket, key, keys, ops, valueBytesMax, commitMs, timeoutMs: 0, ...ofProgram }
 }
 
 export function transactResult(

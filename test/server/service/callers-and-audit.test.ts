@@ -1,14 +1,16 @@
 // What an operator can learn about callers, through HTTP, batches and the Redis port: who loads the cluster, and who has
 // changed or deleted what.
 
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
 import { createHttpServer } from '../../../src/server/http/server.ts'
+import { RedisPrograms } from '../../../src/server/resp/programs.ts'
 import { createRespServer } from '../../../src/server/resp/server.ts'
 import { AccessControl } from '../../../src/server/service/access-control.ts'
 import { Admission } from '../../../src/server/service/admission.ts'
-import { AuditLog, MANY_KEYS } from '../../../src/server/service/audit-log.ts'
+import { AuditLog } from '../../../src/server/service/audit-log.ts'
+import { MANY_KEYS } from '../../../src/server/service/deletion-counts.ts'
 import { RedisCounters } from '../../../src/support/telemetry/traffic.ts'
 import { recordingLogger } from '../../helpers/recording-logger.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
@@ -17,17 +19,30 @@ import { startCluster, startNode, type TestNode } from '../http/in-memory-node.t
 const SCOPES = { ops: 'admin', loader: 'write:*', reader: 'read:*', lister: 'read:*', watcher: 'monitor' }
 type Name = keyof typeof SCOPES
 const EVERY_REQUEST_MS = Number.MIN_VALUE
+const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, () => 1000 * Date.now())
 
 async function serve(node: TestNode, { slowMs = 0, hasTokens = true } = {}) {
   const logger = recordingLogger()
-  const audit = new AuditLog(logger, () => performance.now(), { slowMs, logsEveryRequest: false })
+  const timers: (() => void)[] = []
+  const settings = { slowMs, logsEveryRequest: false }
+  const audit = new AuditLog(
+    logger,
+    () => performance.now(),
+    settings,
+    (run) => timers.push(run),
+  )
+  /** The new lines, after the deletions have paused for two checks. */
+  const lines = () => {
+    for (let check = 0; check < 2; check++) timers.shift()?.()
+    return logger.lines.splice(0)
+  }
   const access = new AccessControl(hasTokens ? (token) => token : null, audit)
   access.setTokens(Object.entries(SCOPES).map(([name, scope]) => ({ name, hash: `secret-${name}`, scopes: [scope] })))
   const admission = new Admission(NODE_EVENT_LOOP)
   const http = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, access, admission })
   const resp = await createRespServer({
     ...{ node, admission, access, hosts: ['127.0.0.1'], port: 0, logger: recordingLogger() },
-    ...{ counters: new RedisCounters(), databases: [], isMultiLoose: false, tls: null },
+    ...{ counters: new RedisCounters(), databases: [], programs, isMultiLoose: false, tls: null },
   })
   onTestFinished(async () => {
     await Promise.all([http.close(0), resp.close(0)])
@@ -50,7 +65,7 @@ async function serve(node: TestNode, { slowMs = 0, hasTokens = true } = {}) {
     await client.send('AUTH', `secret-${name}`)
     return client
   }
-  return { url: http.address, ask, batch, redis, lines: () => logger.lines.splice(0) }
+  return { url: http.address, ask, batch, redis, lines }
 }
 
 test('a token that loops over large listings comes before a busier reader of one small key', async () => {
@@ -146,6 +161,8 @@ test('each way to delete many keys gets one line with their number, and without 
   const ways = {
     'DELETE /v1/kv/:bucket': () => ask('loader', 'DELETE', 'kv/redis-0?prefix=private'),
     'POST /v1/batch': () => batch('delete', 'redis-0', MANY_KEYS),
+    'POST /v1/transactions/:bucket': () =>
+      ask('loader', 'POST', 'transactions/redis-0', { ops: keys.map((key) => ({ op: 'delete', key })) }),
     DEL: () => client.send('DEL', ...keys),
     FLUSHDB: () => client.send('FLUSHDB'),
     FLUSHALL: () => client.send('FLUSHALL'),
@@ -170,6 +187,55 @@ test('each way to delete many keys gets one line with their number, and without 
     ])
     expect(JSON.stringify(logged)).not.toMatch(/private|secret/)
   }
+})
+
+const KEYS = Array.from({ length: MANY_KEYS }, (_, n) => `private-${n}`)
+
+test.each([
+  ['atomic', { conflict: 'atomic' }],
+  ['lww', { conflict: 'lww' }],
+  ['cache', { conflict: 'lww', eviction: true }],
+] as const)('keys that are deleted in small or nested steps share a line (%s)', async (mode, settings) => {
+  const [node] = await startCluster({ programs })
+  const { ask, batch, redis, lines } = await serve(node)
+  await node.putBucket('redis-0', settings)
+  using client = await redis('loader')
+  const each = (command: string) => KEYS.map((key) => command.replace('KEY', key))
+  const script = (text: string, ...keys: string[]) => client.send('EVAL', text, String(keys.length), ...keys)
+  const ways: Record<string, () => Promise<unknown>> = {
+    requests: () => Promise.all(KEYS.map((key) => ask('loader', 'DELETE', `kv/redis-0/${key}`))),
+    pipeline: () => client.pipeline(...each('UNLINK KEY')),
+    expiry: () => client.pipeline(...each('PEXPIREAT KEY 1')),
+    ...(mode !== 'lww' && {
+      getdel: () => client.pipeline(...each('GETDEL KEY')),
+      scripts: () => Promise.all(KEYS.map((key) => script("return redis.call('del', KEYS[1])", key))),
+    }),
+    ...(mode === 'atomic' && {
+      multi: () => client.pipeline('MULTI', `DEL ${KEYS.join(' ')}`, 'EXEC'),
+      unlinks: () => client.pipeline('MULTI', ...each('UNLINK KEY'), 'EXEC'),
+      script: () => script("return redis.call('del', unpack(KEYS))", ...KEYS),
+    }),
+  }
+  for (const [way, deleteAll] of Object.entries(ways)) {
+    await batch('put', 'redis-0', MANY_KEYS, { text: 'x', w: 3 })
+    await client.pipeline(...each('EXPIRE KEY 100'), ...each('GET KEY'))
+    await deleteAll()
+    const line = { audit: 'deletion', tokenName: 'loader', client: '127.0.0.1', bucket: 'redis-0', deleted: MANY_KEYS }
+    expect(lines(), way).toMatchObject([line])
+    if (mode === 'cache') continue
+    await deleteAll()
+    expect(lines(), `${way}, of absent keys`).toEqual([])
+  }
+})
+
+test('a member logs its share of a deletion that is spread over the cluster', async () => {
+  const [node] = await startCluster()
+  const { batch, lines } = await serve(node)
+  await batch('put', 'orders', 34, { text: 'x' })
+  await batch('delete', 'orders', 33)
+  expect(lines()).toEqual([])
+  await batch('delete', 'orders', 34)
+  expect(lines()).toMatchObject([{ audit: 'deletion', bucket: 'orders', deleted: 34 }])
 })
 
 test('a slow request gets one line, within a budget, unless it waits on purpose or has low priority', async () => {

@@ -1,8 +1,9 @@
-// What a node tells the other members about its auth file.
+// What a node tells the other members about its auth file, and at which log levels it writes audit lines.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { createLogger } from '../../../src/support/telemetry/logger.ts'
 import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { loadSecurity } from '../../../src/tools/cli/startup/node-security.ts'
 import { recordingLogger } from '../../helpers/recording-logger.ts'
@@ -43,4 +44,18 @@ test('the tokens are stale while the file cannot be loaded', async () => {
   await expect.poll(tokens).toEqual({ digest, isStale: true })
   writeFileSync(authFile, text)
   await expect.poll(tokens).toEqual({ digest, isStale: false })
+})
+
+test.each(['info', 'warn', 'fatal', 'silent'] as const)('only silent turns the audit log off (%s)', async (level) => {
+  const lines: string[] = []
+  const logger = createLogger({ node: 'a', level, destination: { write: (line) => void lines.push(line) } })
+  const settings = { authFile: null, tlsCert: null, tlsKey: null, slowMs: 0, logLevel: level }
+  const security = await loadSecurity(settings, logger)
+  const { audit } = security.access
+  for (const kind of ['administrative', 'refused'] as const)
+    audit.write(kind, { tokenName: null, operation: 'put', status: 200 })
+  audit.deletions.add({ tokenName: null, bucket: 'orders', client: undefined }, 100, () => 1)
+  security.stop()
+  const kinds = lines.map((line) => (JSON.parse(line) as { audit: string }).audit)
+  expect(kinds).toEqual(level === 'silent' ? [] : ['administrative', 'refused', 'deletion'])
 })

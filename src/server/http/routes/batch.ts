@@ -93,9 +93,12 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
     const hasLowPriority = callerOf(request.raw)?.hasLowPriority === true
     const isTimed = !hasLowPriority && entries.length <= TIMED_BATCH_MAX.operations && bytes <= TIMED_BATCH_MAX.bytes
     const results = entries.map(() => EMPTY_BODY)
-    let deleted = 0
-    const finish = (index: number, { kind }: Entry, result: Result): void => {
-      if (kind?.name === 'delete' && result.status < 300) deleted++
+    const deleted = new Map<string, number>()
+    const finish = (index: number, { kind, operation }: Entry, result: Result): void => {
+      if (kind?.name === 'delete' && operation !== null && Number(result['superseded']) > 0) {
+        const { bucket } = operation.request
+        deleted.set(bucket, (deleted.get(bucket) ?? 0) + 1)
+      }
       if (result.status >= 400 && kind?.isWrite !== false) result['outcome'] ??= 'not-applied'
       const encoded = format.encodeResult(result)
       const holdsValues = kind?.isWrite === false && (result.status === 200 || result.status === 300)

@@ -93,8 +93,8 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
         expectConflict: readOption(OPTIONS.expectConflict, headers),
         trace: readTrace(headers),
       })
-      if (!isDryRun)
-        noteForAudit(request, { kind: 'deletion', deleted: result.type === 'deleted' ? result.deleted : 0 })
+      const deleted = new Map([[bucket, result.type === 'deleted' ? result.deleted : 0]])
+      if (!isDryRun) noteForAudit(request, { kind: 'deletion', deleted })
       if (result.type === 'deleted')
         return { deleted: result.deleted, cursor: result.cursor, ...(result.hintsPending && { hintsPending: true }) }
       const problem = problemOf(result, bucket, { raisesQuorums: (r ?? w) !== undefined })

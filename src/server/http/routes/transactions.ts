@@ -2,6 +2,7 @@
 // problem. A transaction that has committed is always a 200, even if the response has no room for a value that it read.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { hasDeletedValue } from '../../service/deleted-keys.ts'
 import { noteDeletes } from '../audit.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { OperationResult, TransactResult } from '../../service/requests.ts'
@@ -115,9 +116,9 @@ export function transactionRoute(app: FastifyInstance, deps: TransactionRouteDep
         reply.headers(diagnostics)
         throw refusalOf(problemOfTransaction(outcome, entries))
       }
-      noteDeletes(request, entries.filter((entry) => entry.request.op === 'delete').length)
       const format = responseFormat(raw.headers.accept, ofRequest)
       const results = outcome === null ? [] : outcome.results
+      noteDeletes(request, new Map([[bucket, results?.filter(hasDeletedValue).length ?? 0]]))
       sendKeyResponse(reply, {
         status: 200,
         headers: ['cache-control', 'no-store', 'content-type', format.mediaType, ...Object.entries(diagnostics).flat()],

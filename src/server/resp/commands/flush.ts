@@ -49,7 +49,11 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
           const deletes = batch.map((key) => ({ key, steps: [DELETE] }))
           // A flush has the connection to itself, so a batch may take the whole window.
           const results = await runOperations(deletes, there, undefined, WINDOW_OPERATIONS)
-          deleted += results.filter(({ existed }) => existed).length
+          const keys = results.filter(({ existed }) => existed).length
+          // The line of the flush reports these keys.
+          const deleter = { tokenName: target.principal.name, bucket, client: target.caller.address }
+          service.access.audit.deletions.subtract(deleter, keys)
+          deleted += keys
           note.deleted = deleted
           hasDeleted = true
         }

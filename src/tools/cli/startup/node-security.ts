@@ -27,10 +27,19 @@ interface AuthFile {
   readonly digest: string
 }
 
+/** A logger whose children can have a level of their own, as pino's can. */
+interface ParentLogger extends Logger {
+  child(fields: object, options: { readonly level: string }): Logger
+}
+
 const NOTHING = Buffer.alloc(0)
 
 /** Rejects with `config` if a file cannot be used. */
-export async function loadSecurity(settings: SecuritySettings, logger: Logger, pollMs?: number): Promise<NodeSecurity> {
+export async function loadSecurity(
+  settings: SecuritySettings,
+  logger: ParentLogger,
+  pollMs?: number,
+): Promise<NodeSecurity> {
   const { authFile, tlsCert, tlsKey } = settings
   const tokens =
     authFile === null
@@ -58,8 +67,7 @@ export async function loadSecurity(settings: SecuritySettings, logger: Logger, p
         })
   if (authFile !== null) await warnIfWritable(authFile, logger)
   if (pair !== null) followCertificate(pair, logger)
-  const logsEveryRequest = settings.logLevel === 'debug' || settings.logLevel === 'trace'
-  const audit = new AuditLog(logger, () => performance.now(), { slowMs: settings.slowMs, logsEveryRequest })
+  const audit = openAuditLog(settings, logger)
   const access = new AccessControl(tokens && hashToken, audit)
   if (tokens !== null) followTokens(tokens, access, logger)
   return {
@@ -69,8 +77,20 @@ export async function loadSecurity(settings: SecuritySettings, logger: Logger, p
     stop: () => {
       tokens?.stop()
       pair?.stop()
+      audit.deletions.close()
     },
   }
+}
+
+/** An operator who lowers the noise of the log must not lose the audit lines. Only `silent` turns them off. */
+function openAuditLog({ logLevel, slowMs }: SecuritySettings, logger: ParentLogger): AuditLog {
+  const hidesInfo = logLevel === 'warn' || logLevel === 'error' || logLevel === 'fatal'
+  return new AuditLog(
+    hidesInfo ? logger.child({}, { level: 'info' }) : logger,
+    () => performance.now(),
+    { slowMs, logsEveryRequest: logLevel === 'debug' || logLevel === 'trace' },
+    (run, ms) => setTimeout(run, ms).unref(),
+  )
 }
 
 /** Depends neither on the order of the tokens and their scopes, nor on when they were created. */
