@@ -60,7 +60,12 @@ function scan(program: Command, argv: readonly string[]): Scan {
       uses.push({ command, option, at, value: takesNext ? argv[at + 1] : inline })
       if (takesNext) at++
     } else if (command.commands.length === 0) operands++
-    else if (word !== 'help') command = subcommand(command, word) ?? command
+    else if (word !== 'help') {
+      const named = subcommand(command, word)
+      // Commander reports the unknown command, whose options cannot be judged.
+      if (named === undefined) break
+      command = named
+    }
   }
   return { command, uses, operands }
 }
