@@ -96,7 +96,7 @@ describe.each([
     expect(keptFiles()).toEqual([good])
   })
 
-  test('keeps a file for each large loss', async () => {
+  test('keeps the files of the first and the latest loss', async () => {
     const good: Buffer[] = []
     for (const prefix of ['x', 'y']) {
       await fill('orders', prefix, 30)
@@ -150,6 +150,32 @@ describe.each([
     expect(await cli(`${command} ${file} --bucket x`)).toMatchObject({ status: 1, stderr: saying('is kept as') })
     expect(keptFiles()).toEqual([good])
   })
+})
+
+test('queues that shrink every other night keep few files, and never displace the last copy of lost keys', async () => {
+  const queues = [['a'], ['a', 'b'], ['b'], ['a', 'b'], ['a'], ['a', 'b']]
+  const saved: Buffer[] = []
+  for (const [night, names] of queues.entries()) {
+    for (const name of names) await fill(name, `job${night}-`, 30 + night)
+    if (night === 2) await fill('invoices', 'i', 40)
+    saved.push(await save('backup'))
+    for (const name of night === 2 ? [...names, 'invoices'] : names) await drop(name, name === 'invoices' ? 'i' : 'job')
+    await save('backup')
+  }
+  // The first loss of each of the three buckets, and the latest of the two queues.
+  const nights = keptFiles().map((kept) => saved.findIndex((one) => one.equals(kept)))
+  expect(nights.toSorted((x, y) => x - y)).toEqual([0, 1, 2, 5, 5])
+})
+
+test('every loss of a thousand keys keeps its file', async () => {
+  const good: Buffer[] = []
+  for (const prefix of ['x', 'y', 'z']) {
+    const lines = Array.from({ length: 1100 }, (_, at) => JSON.stringify({ key: prefix + at, text: 'v' }))
+    writeFileSync(file, lines.join('\n'))
+    good.push(readFileSync(file))
+    await save('export --bucket orders')
+  }
+  expect(new Set(keptFiles())).toEqual(new Set(good))
 })
 
 test('one unknown bucket among known ones keeps a backup, even an unpacked one', async () => {

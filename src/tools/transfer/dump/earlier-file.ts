@@ -4,8 +4,13 @@
 // worse than the earlier file, that one is kept for good under another name. But some causes come back every night,
 // such as a queue whose keys are all new, and would fill the disk. Each of those has one name, which holds the latest
 // file that was kept for it.
+//
+// A small bucket that shrinks may be such a queue, or may have lost its keys, and two files cannot tell which. So the
+// first file for each order of magnitude of the loss stays for good, and later ones share the bucket's reused name. The
+// names are those of one bucket, so that a queue never displaces the last copy of another bucket's keys. A file that is
+// kept for several buckets has a hard link for each.
 
-import { lstat, rename } from 'node:fs/promises'
+import { copyFile, link, lstat, rename, rm } from 'node:fs/promises'
 import { crc32 } from 'node:zlib'
 import { EXIT } from '../../command/exit-status.ts'
 import { unwritableFile } from '../../command/file-errors.ts'
@@ -18,16 +23,23 @@ import { missesSnapshot, type Run } from './run.ts'
 
 interface Reason {
   readonly why: string
-  /** The end of the name for a cause that comes back. */
-  readonly reusedSuffix?: string
+  /** If set, the file gets a name for each of these causes, instead of a new name. */
+  readonly recurring?: readonly RecurringCause[]
 }
 
-/** The most buckets that a message names; the rest are only counted. */
-const BUCKETS_NAMED_MAX = 5
+/** The ends of the names for a cause that comes back. */
+interface RecurringCause {
+  /** It is used if it is free, and its file is never replaced. */
+  readonly firstSuffix?: string | undefined
+  readonly reusedSuffix: string
+}
+
+/** The most buckets or files that a message names; the rest are only counted. */
+const NAMED_MAX = 5
 /** Half of a bucket's keys are always many. A quarter is too, if that is more keys than this. */
 const MANY_KEYS = 500
-/** A bucket that shrinks by no more keys may be a short queue that does so every other night. */
-const SHORT_QUEUE_KEYS_MAX = 20
+/** If a bucket shrinks by half and by this many keys, the earlier file is always kept for good. */
+const LARGE_LOSS_KEYS = 1000
 
 /** Call it when the new file is on disk, just before it is renamed to `path`. */
 export async function protectEarlierFile(path: string, run: Run, position: Position): Promise<void> {
@@ -37,9 +49,28 @@ export async function protectEarlierFile(path: string, run: Run, position: Posit
   const clusterId = earlier.header?.clusterId ?? run.connection.clusterId
   const time = earlier.modifiedAt.toISOString().replaceAll(':', '')
   const suffix = clusterId === run.connection.clusterId ? time : encodeURIComponent(clusterId)
-  const kept = reason.reusedSuffix ? `${path}.${reason.reusedSuffix}` : await unusedName(`${path}.${suffix}`)
-  await rename(path, kept).catch((error: unknown) => Promise.reject(unwritableFile(kept, error, EXIT.failed)))
-  run.env.warn(`${quote(run.file)} ${reason.why}, so it is kept as ${quote(kept)}`)
+  const names = await Promise.all(
+    reason.recurring?.map((cause) => nameFor(path, cause)) ?? [unusedName(`${path}.${suffix}`)],
+  )
+  for (const [at, name] of names.entries()) {
+    const keeping = at === names.length - 1 ? rename(path, name) : addName(path, name)
+    await keeping.catch((error: unknown) => Promise.reject(unwritableFile(name, error, EXIT.failed)))
+  }
+  run.env.warn(`${quote(run.file)} ${reason.why}, so it is kept as ${listOf(names, 'other name')}`)
+}
+
+async function nameFor(path: string, { firstSuffix, reusedSuffix }: RecurringCause): Promise<string> {
+  const isFirst = firstSuffix !== undefined && !(await exists(`${path}.${firstSuffix}`))
+  return `${path}.${isFirst ? firstSuffix : reusedSuffix}`
+}
+
+/** Gives the file another name, and replaces a file of that name in one step. */
+async function addName(path: string, name: string): Promise<void> {
+  const temporary = `${name}.partial`
+  await rm(temporary, { force: true })
+  // Some file systems have no hard links.
+  await link(path, temporary).catch(() => copyFile(path, temporary))
+  await rename(temporary, name)
 }
 
 async function reasonToKeep(earlier: EarlierContents, run: Run, position: Position): Promise<Reason | null> {
@@ -55,7 +86,8 @@ async function reasonToKeep(earlier: EarlierContents, run: Run, position: Positi
   if (header && !earlier.isSalvaged && position.isSalvaged) return { why: 'held a backup that was read with a quorum' }
   if (!missesSnapshot(run, position)) return lackedKeys(earlier, run, position)
   if (header?.snapshot !== false || !header.buckets.some(isAtomicEntry)) return { why: 'may hold whole transactions' }
-  return (await lackedKeys(earlier, run, position)) ?? { why: 'has no snapshot either', reusedSuffix: 'no-snapshot' }
+  const noSnapshot = { why: 'has no snapshot either', recurring: [{ reusedSuffix: 'no-snapshot' }] }
+  return (await lackedKeys(earlier, run, position)) ?? noSnapshot
 }
 
 /** Looks for buckets, other than caches, of whose stored keys the new file lacks many. */
@@ -73,28 +105,38 @@ async function lackedKeys(earlier: EarlierContents, run: Run, position: Position
   const text = textOf(run.output.partialPath ?? '')
   const next = await contentsOf(base ? mergedText(text, base, () => {}) : text, earlier)
   const lacked: string[] = []
+  const recurring: RecurringCause[] = []
   let isLasting = false
   for (const [name, { stored, fromBase, sample }] of held) {
     const { stored: left = 0, sample: shared = new Set() } = next.buckets.get(name) ?? {}
     const share = 1 - Math.min(sample.size > 0 ? shared.size / sample.size : 1, stored > 0 ? left / stored : 1)
     if (share <= (share * stored > MANY_KEYS ? 1 / 4 : 1 / 2) || (allowsEmpty && left === 0)) continue
     lacked.push(name)
-    isLasting ||= stored + fromBase - left > Math.max(stored / 2, SHORT_QUEUE_KEYS_MAX)
+    const lost = stored + fromBase - left
+    const hasShrunk = lost > stored / 2
+    isLasting ||= hasShrunk && lost >= LARGE_LOSS_KEYS
+    const id = crc32(name).toString(16)
+    const magnitude = 10 ** Math.floor(Math.log10(lost))
+    recurring.push({ firstSuffix: hasShrunk ? `first-${magnitude}-${id}` : undefined, reusedSuffix: `keys-${id}` })
   }
   if (lacked.length === 0) return null
   const why = `held keys${earlier.header ? ` of ${listOf(lacked)}` : ''}, many of which the new ${command} lacks`
-  return isLasting ? { why } : { why, reusedSuffix: `keys-${crc32(lacked.toSorted().join('\n')).toString(16)}` }
+  return isLasting ? { why } : { why, recurring }
 }
 
-function listOf(buckets: readonly string[]): string {
-  const named = buckets.slice(0, BUCKETS_NAMED_MAX).map(quote).join(', ')
-  const others = buckets.length - BUCKETS_NAMED_MAX
-  return others > 0 ? `${named} and ${counted(others, 'other bucket')}` : named
+function listOf(names: readonly string[], other = 'other bucket'): string {
+  const named = names.slice(0, NAMED_MAX).map(quote).join(', ')
+  const others = names.length - NAMED_MAX
+  return others > 0 ? `${named} and ${counted(others, other)}` : named
+}
+
+async function exists(path: string): Promise<boolean> {
+  return (await lstat(path).catch(() => null)) !== null
 }
 
 /** Appends a number to `wanted` if that name is taken, so that a file that an earlier run has kept is not replaced. */
 async function unusedName(wanted: string): Promise<string> {
   let name = wanted
-  for (let number = 2; (await lstat(name).catch(() => null)) !== null; number++) name = `${wanted}.${number}`
+  for (let number = 2; await exists(name); number++) name = `${wanted}.${number}`
   return name
 }
