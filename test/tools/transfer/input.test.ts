@@ -209,6 +209,43 @@ describe('JSON', () => {
     expect((await read('"a,b"\n2 3\n', NUMBERED)).items).toEqual(['0="a,b"', '1=2', '2=3'])
   })
 
+  const order = (customer: string) => ({ customer, lines: [{ item: 'tea' }, { item: 'milk' }] })
+  test.each<[unknown, string[]]>([
+    [{ orders: { a1: order('Ada'), b2: order('Bo') } }, ['a1', 'b2']],
+    [{ orders: { a1: order('Ada') } }, ['a1']],
+    [{ shop: { orders: { ada: order('Ada'), bo: order('Bo'), cy: null } }, version: 2 }, ['ada', 'bo', 'cy']],
+    [{ orders: { ada: order('Ada'), bo: { note: 'none' } } }, ['ada', 'bo']],
+    [{ carts: { ada: order('Ada').lines, bo: order('Bo').lines } }, ['ada', 'bo']],
+    [{ users: { u1: { age: 3 } }, orders: { a1: order('Ada'), b2: order('Bo') } }, ['a1', 'b2']],
+    [{ ada: order('Ada'), bo: order('Bo') }, ['ada', 'bo']],
+    [{ prices: { tea: 1, milk: 2 } }, ['tea', 'milk']],
+    [{ errors: [{ code: 1 }], data: [{ id: 7 }, { id: 8 }] }, ['7', '8']],
+    [{ data: { users: { nodes: [{ id: 7 }, { id: 8 }] }, page: { next: 2 } } }, ['7', '8']],
+    [{ rows: [{ name: 'Ada' }, { name: 'Ada' }] }, ['0', '1']],
+    [{ tags: ['a', 'b'] }, ['0', '1']],
+  ])('the first advice for %j imports its records', async (wrapper, keys) => {
+    const text = JSON.stringify(wrapper)
+    for (const rule of [null, ruleOfFields(['absent'])]) {
+      const [advice = ''] = (await read(text, { rule })).error?.split(';') ?? []
+      const keyField = /--key-field (\S+)/.exec(advice)?.[1]
+      const advisedRule = advice.includes('--key-position') ? 'position' : keyField ? ruleOfFields([keyField]) : null
+      const { records, bad, error } = await read(text, {
+        itemsField: /--items-field (\S+)/.exec(advice)?.[1],
+        entries: advice.includes('--entries'),
+        rule: advisedRule,
+      })
+      expect(advice.includes('replace the key option')).toBe(rule !== null)
+      expect([records.map(({ key }) => key), bad, error]).toEqual([keys, [], undefined])
+    }
+  })
+
+  test('the advice for a field of the wrong type can be followed', async () => {
+    const text = '{"map":{"a":1},"list":[1],"total":1}'
+    expect((await read(text, { ...BY_ID, itemsField: 'map' })).error).toContain('replace the key option by --entries')
+    expect((await read(text, { itemsField: 'list', entries: true })).error).toContain('leave out --entries')
+    expect((await read(text, { itemsField: 'total' })).error).not.toContain('--entries')
+  })
+
   test('a file that is one object needs an option, which the message names', async () => {
     const map = '{"alice":{"age":30},"bob":9007199254740993}'
     expect(await read(map)).toMatchObject({ items: [], error: expect.stringContaining('--entries') as unknown })

@@ -30,6 +30,8 @@ export interface JsonOptions {
   readonly entries?: boolean | undefined
   /** The field that holds the items. Dots separate the names of nested fields. */
   readonly itemsField?: string | undefined
+  /** Whether the user has given an option that forms the keys, which `--entries` cannot be combined with. */
+  readonly hasKeyOption?: boolean | undefined
 }
 
 /** The size limit of an item, which has room for the largest value in base64, with its key and metadata. */
@@ -61,7 +63,7 @@ class JsonReader {
     this.#window = window
   }
 
-  async *items({ isLines = false, entries = false, itemsField }: JsonOptions): Items {
+  async *items({ isLines = false, entries = false, itemsField, hasKeyOption = false }: JsonOptions): Items {
     let first = await this.#peek()
     // A comment or a title must not turn the array below it into one item of a sequence.
     for (; first !== undefined && !isOpening(first) && !startsScalar(first); first = await this.#peek())
@@ -82,9 +84,15 @@ class JsonReader {
       const depth = itemsField === undefined ? 0 : await this.#descend(itemsField)
       const what = itemsField === undefined ? 'the input' : `the field ${quote(itemsField)}`
       const opening = await this.#peek()
-      if (entries && opening !== OPEN_BRACE) throw needsOption(`--entries reads a JSON object, but ${what} is not one`)
-      if (!entries && opening !== OPEN_BRACKET)
-        throw needsOption(`${what} is not an array; if it is an object of keys and values, add --entries`)
+      if (!isOpening(opening)) throw needsOption(`${what} is neither an array nor an object, so it holds no items`)
+      if (entries && opening !== OPEN_BRACE)
+        throw needsOption(`--entries reads a JSON object, but ${what} is an array; leave out --entries`)
+      if (!entries && opening !== OPEN_BRACKET) {
+        const change = hasKeyOption ? 'replace the key option by' : 'add'
+        throw needsOption(
+          `${what} is an object; to import each of its members as a key and a value, ${change} --entries`,
+        )
+      }
       yield* this.#container(entries ? 'object' : 'array')
       for (let level = 0; level < depth; level++) await this.#skipMembers(() => false)
     }

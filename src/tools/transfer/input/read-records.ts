@@ -5,33 +5,23 @@
 // Where the input can be read in several ways, the user gets an error that names the option to add.
 
 import { jsonObject, parseJson } from '../../command/json-object.ts'
-import { quote } from '../../command/text.ts'
 import type { ExportRecord } from '../../../support/export-record.ts'
-import { shellWord } from '../../../support/shell-word.ts'
+import { keyAdvice, wrapperAdvice } from './advice.ts'
 import { ByteWindow } from './byte-window.ts'
 import { toUtf8 } from './decoding.ts'
 import { conversionAdvice, isRedisCommands, REDIS_COMMANDS } from './foreign-exports.ts'
-import { type BadItem, ID_FIELDS, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
+import { type BadItem, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
 import { type JsonOptions, readJson } from './json-reader.ts'
 import type { TableOptions } from './table-layout.ts'
 import { readTable, sampleOf } from './table-reader.ts'
 import type { Quoting } from './table-rows.ts'
-import {
-  fieldsOfRule,
-  hasKey,
-  ItemError,
-  KeyFieldError,
-  type KeyRule,
-  resemblesExport,
-  ruleOfFields,
-  toRecord,
-} from './to-record.ts'
+import { fieldsOfRule, hasKey, ItemError, KeyFieldError, type KeyRule, resemblesExport, toRecord } from './to-record.ts'
 
 type GivenTableOptions = Pick<TableOptions, 'delimiter' | 'headerLine' | 'columns' | 'shortRows' | 'onHeader'>
 
 export type Format = 'json' | 'jsonl' | 'csv' | 'tsv'
 
-export interface InputOptions extends Omit<JsonOptions, 'isLines'>, GivenTableOptions {
+export interface InputOptions extends Omit<JsonOptions, 'isLines' | 'hasKeyOption'>, GivenTableOptions {
   /** The file's name, whose extension is a hint at the format. */
   readonly name: string
   /** How to form the key of an item, from `--key-field`, `--key-template` or `--key-position`. */
@@ -60,9 +50,6 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
 
 /** The maximum number of warnings about items that resemble a line of an export, but are stored whole. */
 const LOOKALIKES_NAMED_MAX = 5
-
-/** How deep and how many fields are searched for one that can be suggested as the key. */
-const SUGGESTED = { depthMax: 4, fieldsMax: 200 }
 
 /**
  * Yields an entry for each item of the input. Throws a CommandError before the first entry if the input cannot be read
@@ -114,37 +101,6 @@ function entryOf(item: Item | BadItem, position: number, { rule, partialKeys }: 
   }
 }
 
-/** Suggests a key option, after trying it on the item. */
-function keyAdvice(item: Item): string {
-  const works = (option: string): boolean => {
-    try {
-      return toRecord(item, 0, ruleOfFields(option.split(','))).key !== ''
-    } catch (error) {
-      if (error instanceof ItemError) return false
-      throw error
-    }
-  }
-  const paths = [...pathsIn(item.value, SUGGESTED.depthMax).take(SUGGESTED.fieldsMax)]
-  const usable = paths.map((path) => path.join('.')).filter(works)
-  const names = paths.toSorted((a, b) => a.length - b.length)
-  const ids = ID_FIELDS.flatMap((pattern) => names.filter((path) => pattern.test(path.at(-1) ?? '')))
-  // In the exports of MongoDB and DynamoDB an id is an object, such as {"$oid": "…"}, whose members make the key.
-  const partsOf = (id: string): string => usable.filter((name) => name === id || name.startsWith(`${id}.`)).join()
-  const likely = ids.map((path) => partsOf(path.join('.'))).find(works)
-  if (likely !== undefined) return `to take the key from the item, use --key-field ${shellWord(likely)}`
-  if (usable.length === 0) return 'to number the items, use --key-position'
-  const fields = usable.slice(0, 20).map(shellWord).join(', ')
-  return `give --key-field one or more of the fields ${fields}, or number the items with --key-position`
-}
-
-/** The paths of an object's fields, and of the fields in those, down to `depth` levels. */
-function* pathsIn(value: unknown, depth: number): Generator<readonly string[], undefined> {
-  for (const [name, member] of depth > 0 ? jsonObject(value) : []) {
-    yield [name]
-    for (const path of pathsIn(member, depth - 1)) yield [name, ...path]
-  }
-}
-
 /** Starts the reader for JSON or for tables. The options decide between them, or else `isTable` does. */
 async function itemsOf(
   window: ByteWindow,
@@ -167,7 +123,7 @@ async function itemsOf(
   }
   await window.fillTo(1)
   const isObject = /^\s*(?:[#/`].*[\r\n]\s*)*\{/.test(window.bytes.toString('latin1', 0, 4096))
-  const items = readJson(window, { isLines: format === 'jsonl', entries, itemsField })
+  const items = readJson(window, { isLines: format === 'jsonl', entries, itemsField, hasKeyOption: rule !== null })
   const mayWrap = isObject && format !== 'jsonl' && entries !== true && itemsField === undefined
   return mayWrap ? unlessWrapper(items, rule, named === 'jsonl') : items
 }
@@ -204,7 +160,8 @@ async function* unlessWrapper(
   rule: KeyRule,
   isNamedLines: boolean,
 ): AsyncGenerator<Item | BadItem, void> {
-  const advice = '; if the whole file is one object that holds the items, add --entries or --items-field'
+  const advice =
+    '; if the whole file is one object that holds the items, add --entries if they are its members, or else --items-field with the field that holds them'
   let first: Item | undefined
   while (first === undefined) {
     const { value: item } = await items.next()
@@ -223,31 +180,4 @@ async function* unlessWrapper(
     yield* [first, second]
   }
   yield* items
-}
-
-/** The error message for a wrapper, which lists the options for each way to read it. */
-function wrapperAdvice(item: Item, rule: KeyRule): string {
-  const field = arrayFieldOf(item.value, 3)
-  const readings = [
-    ...(field === undefined ? [] : [`to import the array in ${quote(field)}, add --items-field ${shellWord(field)}`]),
-    `to import each of its members as a key and a value, ${rule === null ? 'add' : 'replace the key option by'} --entries`,
-    `to store it as one item, add --format jsonl${rule === 'position' ? '' : `, and ${keyAdvice(item)}`}`,
-  ]
-  const wanted = (fieldsOfRule(rule) ?? ['key']).map(quote).join(' and ')
-  return `the input is a single JSON object${wanted && ` without the field ${wanted}`}: ${readings.join('; ')}`
-}
-
-/**
- * Finds the field of a wrapper that probably holds the items, and returns its dotted path. That is the first array of
- * objects within `depth` levels, or else the first array of any kind at the top level.
- */
-function arrayFieldOf(value: unknown, depth: number): string | undefined {
-  const members = [...jsonObject(value)]
-  const own = members.find(([, member]) => Array.isArray(member) && jsonObject(member[0]).size > 0)
-  if (own !== undefined || depth === 1) return own?.[0]
-  for (const [name, member] of members) {
-    const nested = arrayFieldOf(member, depth - 1)
-    if (nested !== undefined) return `${name}.${nested}`
-  }
-  return depth === 3 ? members.find(([, member]) => Array.isArray(member))?.[0] : undefined
 }

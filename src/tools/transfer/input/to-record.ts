@@ -261,10 +261,10 @@ function metaOf(given: unknown): Value['meta'] {
 /** Parses `expiresAt`. It refuses a number, which could be seconds or milliseconds, and a time without its zone. */
 function expiryOf(given: unknown): number | null | undefined {
   if (given === undefined || given === null) return given
-  const text = typeof given === 'string' ? given : ''
-  const day = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/i.exec(text)?.[1]
-  // `Date` reads February 30 as a day in March.
-  const ms = day !== undefined && new Date(day).toJSON()?.startsWith(day) ? Date.parse(text) : Number.NaN
-  if (Number.isFinite(ms)) return ms
-  throw new ItemError('its "expiresAt" is neither null nor a time with its zone, such as 2030-01-02T03:04:05Z')
+  try {
+    return Temporal.Instant.from(typeof given === 'string' ? given : '').epochMilliseconds
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error
+    throw new ItemError('its "expiresAt" is neither null nor a time with its zone, such as 2030-01-02T03:04:05Z')
+  }
 }
