@@ -304,6 +304,7 @@ describe('JSON', () => {
       bad: matching(/^1: .*comments/),
     })
     expect((await read('# map\n{"a":1}')).error).toContain('--entries')
+    expect((await read('{"a":1}\n# end')).error).toContain('--entries')
   })
 
   test('a truncated array is reported after the items before the break', async () => {

@@ -175,9 +175,15 @@ async function* unlessWrapper(
     )
   } else if (isNamedLines || (rule !== 'position' && hasKey(first, rule))) yield first
   else {
-    const { value: second } = await items.next()
-    if (second === undefined) throw needsOption(conversionAdvice(first.value) ?? wrapperAdvice(first, rule))
-    yield* [first, second]
+    let { value: next } = await items.next()
+    const read: (Item | BadItem)[] = [first]
+    // One last line that is not JSON, such as a comment or the end of a code fence, is no second item.
+    if (next?.type === 'bad' && rule !== 'position') {
+      read.push(next)
+      next = (await items.next()).value
+    }
+    if (next === undefined) throw needsOption(conversionAdvice(first.value) ?? wrapperAdvice(first, rule))
+    yield* [...read, next]
   }
   yield* items
 }
