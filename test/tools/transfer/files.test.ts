@@ -136,7 +136,7 @@ test.each([
   const file = join(scratchDirectory(), 'out')
   expect(await cli(`backup --bucket x ${file} --json ${flags}`)).toMatchObject({ status, stdout: saying(field) })
   expect(await cli(`restore --verify --json ${file}`)).toEqual({
-    status: 0,
+    status: 1,
     stdout: saying(field),
     stderr: saying(warning),
   })

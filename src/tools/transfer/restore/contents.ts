@@ -175,7 +175,8 @@ export async function describe(contents: Contents, { file, options, env }: Reque
   const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0)
   const age = caveats.salvaged ? `salvaged at ${startedAt}, and possibly stale` : `as of ${startedAt}`
   const doubt = caveats.mayLackKeys ? '; it may lack keys' : ''
-  const lack = caveats.partial || caveats.lost > 0 ? '; some keys are missing' : doubt
+  const lacksKeys = caveats.partial || caveats.lost > 0
+  const lack = lacksKeys ? '; some keys are missing' : doubt
   const state = sha256 === null ? 'readable, but unverified' : 'intact'
   const withBase = options.base === undefined ? '' : ` with its base ${quote(options.base)}`
   const lines = [
@@ -191,4 +192,5 @@ export async function describe(contents: Contents, { file, options, env }: Reque
     lines.map(escapeText).join('\n'),
   )
   if (contents.unusable > 0) throw new CommandError(`${counted(contents.unusable, 'record')} cannot be restored`)
+  if (lacksKeys) throw new CommandError('the backup is incomplete; a restore loads only the keys that it has')
 }
