@@ -11,10 +11,10 @@ curl -s -X PUT http://127.0.0.1:7480/v1/kv/notes/first -d early
 quorate cluster 2>&1 | grep -o 'The durable.*hosts'
 #> The durable bucket "notes" has only one copy of each key (n=1), although there are 5 hosts
 
-# Give the bucket a change feed, and create an empty one in the same mode. Then mirror into that while the applications
-# keep writing, until the mirror says that it has caught up:
+# Give the bucket a change feed, and create an empty standby in the same mode, which only a mirror may write. Then mirror
+# into that while the applications keep writing, until the mirror says that it has caught up:
 quorate bucket notes changesSeconds=1d > /dev/null
-quorate bucket notes-3 n=3 > /dev/null
+quorate bucket notes-3 n=3 standby=true > /dev/null
 npm run -s quorate -- mirror --bucket notes --into notes-3 < /dev/null > mirror.log 2>&1 &
 until grep -qs 'caught up' mirror.log; do sleep 0.2; done
 curl -s -X PUT http://127.0.0.1:7480/v1/kv/notes/second -d late
@@ -27,13 +27,14 @@ quorate mirror --bucket notes --into notes-3 --once > mirror.log 2>&1 && quorate
 #> first
 #> second
 
-# Make sure that no mirror is left running, or restarted by a supervisor. As the keys of an old atomic bucket, such as a
-# Redis database, expire, it would delete them from the new bucket, even if the applications have renewed them there. It
-# would also copy a `FLUSHDB` or a delete by prefix.
+# Open the new bucket to the applications. From then on it refuses the mirror, even one that a supervisor restarts:
+quorate bucket notes-3 standby=false > /dev/null
+quorate mirror --bucket notes --into notes-3 --once 2>&1 | grep -o 'is not a standby'
+#> is not a standby
 
-# Start the applications with the new name, and do not run the mirror again. Contexts, ETags and feed cursors do not
-# carry over, and the new bucket has a feed only if you give it one. For a Redis database, first restart the nodes with
-# `--resp-databases 0=notes-3`. Last, delete the old bucket:
+# Start the applications with the new name. Contexts, ETags and feed cursors do not carry over, and the new bucket has a
+# feed only if you give it one. For a Redis database, first restart the nodes with `--resp-databases 0=notes-3`. Last,
+# delete the old bucket:
 quorate bucket notes --delete --yes
 #> deleted the bucket "notes"
 

@@ -33,15 +33,25 @@ export interface BucketEntry {
   readonly edits?: Edits
 }
 
-/** For each setting that was changed after the revision `base`, the wall time of its last change. */
+/**
+ * For each setting that was changed after the revision `base`, the wall time of its last change. For `standby` it is the
+ * number of changes instead, which also tells a mirror whether its target was a standby all along (`standby.ts`).
+ */
 export type Edits = { readonly base: number } & { readonly [Name in FreeSetting]?: number }
 
 /** Stamps the changed settings. Each stamp exceeds the one that it replaces, even if the clock is behind. */
 export function editsAfter(entry: BucketEntry, changes: Partial<BucketSettings>, nowMs: number): Edits {
   const edits = { base: entry.revision, ...entry.edits }
   for (const name of FREE_SETTINGS)
-    if (name in changes) edits[name] = Math.max(Math.floor(nowMs), (edits[name] ?? 0) + 1)
+    if (name in changes && name !== 'standby') edits[name] = Math.max(Math.floor(nowMs), (edits[name] ?? 0) + 1)
+  const { standby = entry.settings.standby } = changes
+  if (standby !== entry.settings.standby) edits.standby = standbyChangesOf(entry) + 1
   return edits
+}
+
+/** How often `standby` has changed. A bucket that was created as a standby has had one change. */
+export function standbyChangesOf({ settings, edits }: BucketEntry): number {
+  return edits?.standby ?? Number(settings.standby)
 }
 
 export function withoutEdits(entry: BucketEntry): BucketEntry {

@@ -17,6 +17,8 @@ export interface SettingsInForce {
   readonly version: number
   /** The stored name belongs to a generation that has been deleted. */
   readonly isDeleted: boolean
+  /** See `standby.ts`. It is 0 if absent. */
+  readonly standbyEpoch?: number
   /** The bucket's earlier, higher `w`, while other members may still rely on it. A strict write must meet it too. */
   readonly earlierW?: Level | undefined
   /** The bucket's earlier, lower `w`, while a strict write may still be on only that many replicas. */

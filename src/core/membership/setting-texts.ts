@@ -59,6 +59,12 @@ export const SETTING_TEXTS: Readonly<Record<SettingName, SettingTexts>> = {
     field: { label: 'Change feed', hint: 'How long a consumer may be away, such as 1d. 0 turns it off.' },
     summary: 'change feed for',
   },
+  standby: {
+    description:
+      'Whether only a mirror may change the keys, so that other writers get 409 `standby`. While it is false, a mirror’s writes are refused. Shown only if it is true.',
+    field: { label: 'Standby', hint: 'Only a mirror may write. Turn it off to fail over.' },
+    summary: 'standby',
+  },
   eviction: {
     description:
       'Whether values are evicted when memory runs short, instead of writes being refused. Needs `lww`. Fixed under the same conditions as `n`. This and the next four settings are shown only if one of them is in use.',

@@ -16,6 +16,8 @@ export interface KeyPlan {
   readonly options: KeyOptions
   readonly settings: BucketSettings
   readonly settingsVersion: number
+  /** The bucket's standby epoch when the request began. A later plan of the same request keeps it. */
+  readonly standbyEpoch: number
   readonly self: string
   readonly ring: Ring
   /** The effective replication factor. */
@@ -111,7 +113,7 @@ export function planFor(
   monotonicNow: number,
 ): KeyPlan | { readonly badQuorum: string; readonly receipt: Receipt } {
   const { ring, self } = clusterView
-  const { settings, version: settingsVersion, earlierW } = clusterView.settingsOf(options.bucket)
+  const { settings, version: settingsVersion, earlierW, standbyEpoch = 0 } = clusterView.settingsOf(options.bucket)
   const partition = ring.partitionIdOf(options.bucket, options.key, settings.n)
   const { readers: primaries, others } = ring.quorumsOf(partition)
   const n = primaries.length
@@ -130,6 +132,7 @@ export function planFor(
     options,
     settings,
     settingsVersion,
+    standbyEpoch,
     self,
     ring,
     n,
@@ -209,7 +212,16 @@ export function planAgain(plan: KeyPlan, clusterView: ClusterView | null): KeyPl
   if (!clusterView || version === NOT_FINALIZED) return plan
   if (version === plan.settingsVersion && clusterView.ring === plan.ring) return plan
   const again = planFor(clusterView, plan.options, plan.deadlineAt - plan.options.timeoutMs)
-  return 'badQuorum' in again ? plan : { ...again, overdue: plan.overdue }
+  return 'badQuorum' in again ? plan : { ...again, overdue: plan.overdue, standbyEpoch: plan.standbyEpoch }
+}
+
+/**
+ * Whether the bucket's `standby` has changed since a write was admitted in `standbyEpoch`, as when this node had missed
+ * a failover and a replica has told it. The write must then not be sent. It fails as if the replicas had refused it for
+ * stale settings, so it is admitted or refused anew if it has applied nothing (`node/bucket-finalization.ts`).
+ */
+export function hasStandbyChanged(view: ClusterView | null, bucket: string, standbyEpoch: number): boolean {
+  return view !== null && (view.settingsOf(bucket).standbyEpoch ?? 0) !== standbyEpoch
 }
 
 /** Whether the member table or the ring has changed since a round began under `plan` and `membersDigest`. */

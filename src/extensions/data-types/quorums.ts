@@ -21,5 +21,5 @@ export function withinReach(deps: ReachDeps, plan: KeyPlan, view: ClusterView | 
   if (lowersW) lowered.w = writers
   const startedAt = plan.deadlineAt - options.timeoutMs
   const again = planFor(view, lowered, startedAt)
-  return 'badQuorum' in again ? plan : again
+  return 'badQuorum' in again ? plan : { ...again, standbyEpoch: plan.standbyEpoch }
 }

@@ -129,6 +129,11 @@ export const OPTIONS = {
     BOOLEAN,
     'Lets a copy of a key exceed the limits on siblings, collections and counters, as concurrent writes can. A batch then also stores content types and metadata that do not fit in headers.',
   ),
+  mirror: option(
+    { header: 'quorate-mirror', operations: ['put', 'delete', 'batch'] },
+    COUNT,
+    'Marks the write of a mirror, which a standby accepts: the bucket’s Quorate-Standby-Epoch. Any other bucket, and a standby with a later epoch, refuses it with `not-standby`. It guards against mistakes, not against a token that may write.',
+  ),
   idempotencyKey: option(
     { ...KEY_OPTIONS.idempotencyKey, isCritical: true },
     quotable(IDEMPOTENCY_KEY_MAX),

@@ -20,13 +20,14 @@ import { emptyReceipt, type StartDeps } from '../../dynamo/coordinator/plan.ts'
 import { answer, type Item } from '../../core/receiver.ts'
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
 import type { ReadFastPath } from '../../dynamo/coordinator/read/fast-read.ts'
-import type { Failure, Operations, RetryOptions } from '../../dynamo/coordinator/operations.ts'
+import type { Failure, KeyOptions, Operations, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { bucketNameOf, parseStoredName } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { type ConflictMode, MERGE_POLICIES, type MergePolicy } from '../../core/causality/merge-policy.ts'
-import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import { type ClusterView, NOT_FINALIZED, type SettingsInForce } from '../../core/membership/cluster-view.ts'
 import { hasMajorities } from '../../core/quorum/cover.ts'
+import { isReading } from '../../extensions/key-commands/model/steps.ts'
 import type { DataTypeCoordinator } from '../../extensions/data-types/data-type-coordinator.ts'
 
 /** Serves the keys of the buckets of one mode. */
@@ -77,7 +78,8 @@ export class Dispatcher {
   run(calls: readonly Call[]): void {
     const deps = this.#deps
     const stored = calls[0]?.options.bucket ?? ''
-    const { settings, version } = deps.buckets.settingsOf(stored)
+    const inForce = deps.buckets.settingsOf(stored)
+    const { settings, version } = inForce
     const { conflict } = settings
     const batch = new RequestBatch(deps)
     const isModeUnknown = version === NOT_FINALIZED && deps.buckets.unknownModes.has(bucketNameOf(stored))
@@ -86,7 +88,11 @@ export class Dispatcher {
       const isAlone = calls.length === 1 && sizeOf(call) === 1
       if (isModeUnknown) refuse(call, adviceOnUnknownMode(bucketNameOf(stored)), batch.view)
       else if (whyReadOnly !== null && isWrite(call)) refuse(call, whyReadOnly, batch.view)
-      else if (!refuseHedge(call, conflict, batch.view) && !refuseForMode(deps, call, conflict, batch.view))
+      else if (
+        !refuseWriter(call, inForce, batch.view) &&
+        !refuseHedge(call, conflict, batch.view) &&
+        !refuseForMode(deps, call, conflict, batch.view)
+      )
         start(deps, call as AnyCall, conflict, batch, isAlone)
     }
   }
@@ -95,6 +101,32 @@ export class Dispatcher {
 function refuse(call: Call, detail: string, view: ClusterView | null): void {
   const receipt = emptyReceipt(0, view?.self ?? '', 0)
   for (const one of singlesOf(call)) one.resolve({ type: 'not-serving', detail, receipt })
+}
+
+/**
+ * Refuses a client's write to a standby, and a mirror's write to any other bucket (`core/membership/standby.ts`).
+ * Returns whether it did.
+ */
+function refuseWriter(call: Call, { settings, standbyEpoch = 0 }: SettingsInForce, view: ClusterView | null): boolean {
+  const { mirrorEpoch }: Pick<KeyOptions, 'bucket' | 'mirrorEpoch'> = call.options
+  const isWriter = settings.standby ? mirrorEpoch === standbyEpoch : mirrorEpoch === undefined
+  if (isWriter || !needsWriter(call as AnyCall)) return false
+  if (mirrorEpoch !== undefined && mirrorEpoch > standbyEpoch) {
+    refuse(call, 'this node has not yet learned that the bucket is a standby; use another node', view)
+    return true
+  }
+  const receipt = emptyReceipt(0, view?.self ?? '', 0)
+  const refusal: Failure = { type: mirrorEpoch === undefined ? 'standby' : 'not-standby', receipt }
+  for (const one of singlesOf(call)) one.resolve(refusal)
+  return true
+}
+
+/** Whether the call may change a key, or holds a lease to do so. */
+function needsWriter(call: AnyCall): boolean {
+  if (call.method === 'execute') return !call.options.steps.every(isReading)
+  if (call.method === 'transact') return call.options.program !== undefined || !call.options.ops.every(isReading)
+  if (call.method === 'leaseRead') return call.options.leaseMs !== null
+  return call.method !== 'get' && call.method !== 'list'
 }
 
 /**

@@ -401,6 +401,7 @@ function prepare(
   }
   if (request.ignoresContext === true) options.ignoresContext = true
   if (request.relaxesLimits === true) options.relaxesLimits = true
+  if (request.mirrorEpoch !== undefined) options.mirrorEpoch = request.mirrorEpoch
   return (
     checkNames(request.bucket, request.key) ??
     checkReady(deps.node, request.arrivedBeforeDrain) ??

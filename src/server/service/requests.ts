@@ -83,7 +83,9 @@ type HandedDown<Options, Names extends keyof Options> = { readonly [Name in Name
 
 /** An option that is undefined takes the bucket's setting or the service's default. */
 export interface KeyRequest
-  extends BucketRequest, HandedDown<GetOptions & PutOptions, HandedDownName | 'relaxesLimits' | 'times' | 'salvage'> {
+  extends
+    BucketRequest,
+    HandedDown<GetOptions & PutOptions, HandedDownName | 'relaxesLimits' | 'mirrorEpoch' | 'times' | 'salvage'> {
   readonly key: string
   readonly timeoutMs?: number | undefined
   /** A W3C `traceparent` with its `tracestate` (`telemetry/trace-context.ts`), passed on to peers. */

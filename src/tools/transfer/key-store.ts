@@ -14,10 +14,12 @@ import { type Attempt, explain } from './attempt.ts'
 import type { Change } from './data-types.ts'
 import type { Value } from '../../support/export-record.ts'
 
+const CONCERN_BUCKET = ['unexpected-response', 'wrong-bucket-mode', 'bad-quorum', 'standby', 'not-standby']
+
 /** Whether the cause lies in the key or its values, so that other keys may still succeed. */
 export function concernsKey({ status = 0, code, fault }: Failure): boolean {
   if (fault !== 'request') return false
-  if (code === 'unexpected-response' || code === 'wrong-bucket-mode' || code === 'bad-quorum') return false
+  if (CONCERN_BUCKET.includes(code)) return false
   return code === 'value-lost' || [400, 409, 413, 414, 415, 422, 431].includes(status)
 }
 

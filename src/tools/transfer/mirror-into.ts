@@ -1,9 +1,9 @@
-// The rules of `mirror --into`, which moves a bucket to another name. A mistyped name could be a bucket in use, and
-// after the move the source is deleted while the target holds the only copy. So this mirror creates no bucket, takes
-// over only an empty one, and is bound to one generation of its source.
+// The rules of `mirror --into`, which moves a bucket to another name. A mistyped name could be another mirror's target,
+// and after the move the source is deleted while the target holds the only copy. So this mirror creates no bucket, takes
+// over one with keys only with `--prune`, and is bound to one generation of its source.
 //
-// Invariant: a state that names both generations is stored before the first key is written. A target that holds keys
-// without such a state was filled by something else.
+// Invariant: a state that names the source's generation and the target's standby epoch is stored before the first key is
+// written. A target that holds keys without such a state was filled by something else.
 
 import { settingsWhere } from '../../core/membership/bucket-settings.ts'
 import { shellWord } from '../../support/shell-word.ts'
@@ -13,7 +13,7 @@ import { type Bucket, configuredBuckets, lookUpBucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 import { type MirrorParts, refuseClearedSource } from './mirror-loop.ts'
-import type { Head, MirrorState } from './mirror-state.ts'
+import type { Head } from './mirror-state.ts'
 import { generationOf } from './mirror-target.ts'
 
 const KEPT_SETTINGS = settingsWhere(({ moves }) => moves)
@@ -26,7 +26,7 @@ export async function lookUpNamedTarget(connection: Connection, source: Bucket, 
   const target = await lookUpBucket(connection, name)
   if (!isConfigured)
     throw new CommandError(
-      `the bucket ${quote(name)} is not configured; create it with the settings that it should have, such as: quorate bucket ${shellWord(name)} n=3 ${pairsOf(source, ['conflict', ...KEPT_SETTINGS])}`,
+      `the bucket ${quote(name)} is not configured; create it with the settings that it should have, such as: quorate bucket ${shellWord(name)} n=3 ${pairsOf(source, ['conflict', ...KEPT_SETTINGS])} standby=true`,
     )
   if (target.settings['conflict'] !== source.settings['conflict'])
     throw new CommandError(
@@ -39,27 +39,31 @@ export async function lookUpNamedTarget(connection: Connection, source: Bucket, 
   return target
 }
 
-/** Checks that the target is empty or was filled by this mirror, and returns the generations to which it is bound. */
+/** Checks that the target is empty, was filled by this mirror or may be pruned. Returns the source's generation. */
 export async function claimTarget(
-  { from, to, source, target, store, warn }: MirrorParts,
+  { from, to, source, target, store, options, warn }: MirrorParts,
   isEmpty: boolean,
   heads: readonly Head[],
-): Promise<Pick<MirrorState, 'generation' | 'sourceGeneration'>> {
+): Promise<number> {
   const { bucket } = target
   const sourceGeneration = await from.ask(generationOf(from.connection, source.name, 'all'))
-  const generation = await to.ask(generationOf(to.connection, bucket.name, 'all'))
-  for (const { key } of heads.filter(({ sourceId }) => sourceId === store.sourceId)) {
+  let hasOtherSource = false
+  for (const { key, sourceId } of heads) {
     const state = await to.ask(store.load(key))
-    if (state === 'damaged' || state?.targetId !== to.connection.clusterId || state.generation !== generation) continue
+    if (state === 'damaged' || state?.targetId !== to.connection.clusterId || state.epoch !== target.epoch) continue
+    hasOtherSource = sourceId !== store.sourceId
+    if (hasOtherSource) continue
     refuseClearedSource({ source, target }, state.sourceGeneration, sourceGeneration)
-    return { generation, sourceGeneration }
+    return sourceGeneration
   }
-  if (!isEmpty)
+  if (!isEmpty && (hasOtherSource || !options.prune)) {
+    const orPrune = hasOtherSource ? '' : ", or replace its keys by the source's with --once --prune"
     throw new CommandError(
-      `the bucket ${quote(bucket.name)} is not empty, and no cursor shows that its keys were mirrored from ${quote(source.name)}, so nothing was changed; give --into an empty bucket`,
+      `the bucket ${quote(bucket.name)} is not empty, and no cursor shows that its keys were mirrored from ${quote(source.name)}, so nothing was changed; give --into an empty bucket${orPrune}`,
     )
+  }
   warnOfLostSettings(source, bucket, warn)
-  return { generation, sourceGeneration }
+  return sourceGeneration
 }
 
 function warnOfLostSettings(source: Bucket, target: Bucket, warn: Warn): void {

@@ -13,6 +13,9 @@
 // Without its cursor, the mirror misses deletes, and only a prune finds them. But after a rollback, a clear or a loss,
 // the target has the only copy of the keys that the source lacks. So it prunes unasked only with `provenGeneration`.
 //
+// Nobody else writes the target, because it is a standby. The position and every write name its standby epoch
+// (`core/membership/standby.ts`), so neither outlasts a failover.
+//
 // Invariant: every step reads the source after the previous step has ended, so no key goes backwards.
 
 import { setTimeout as delay } from 'node:timers/promises'
@@ -22,6 +25,7 @@ import { CommandError } from '../command/exit-status.ts'
 import { BODY, type ChangePage } from '../command/bodies.ts'
 import type { ClusterStatus } from '../../support/schemas/status.ts'
 import { escapeText, quote } from '../command/text.ts'
+import { generationOfEpoch } from '../../core/membership/standby.ts'
 import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
 import { hasPendingHints, listPage, readResults } from './bucket-reader.ts'
 import type { Bucket } from './buckets.ts'
@@ -29,7 +33,7 @@ import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 import { valuesIn } from './key-store.ts'
 import type { MirrorState, StateStore } from './mirror-state.ts'
-import { generationOf, type MirrorTarget } from './mirror-target.ts'
+import { generationOf, type MirrorTarget, standbyStateOf } from './mirror-target.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
 
 /** The mirror's access to its source or its target. With `--into`, both may be in the same cluster. */
@@ -60,7 +64,7 @@ export interface MirrorParts {
   readonly options: MirrorOptions
   readonly warn: Warn
   /** Checks both buckets as at the start, and configures the target's if necessary. */
-  readonly prepare: () => Promise<readonly [source: Bucket, target: Bucket]>
+  readonly prepare: () => Promise<{ readonly source: Bucket; readonly target: Bucket; readonly epoch: number }>
 }
 
 const PAGE_KEYS = 1000
@@ -68,8 +72,10 @@ const PAGE_KEYS = 1000
 const GROUP_KEYS = 100
 /** The longest time that a poll of the feed waits for a change. */
 const WAIT_MS = 5000
-/** How often the mirror checks the target's generation, and compares the keys in doubt with the source. */
+/** How often the mirror checks the target's standby epoch, and compares the keys in doubt with the source. */
 const RECHECK_MS = 1000
+/** How often the mirror checks for a failover while a step lasts. */
+const WATCH_MS = 2000
 /** How often the mirror tries again to copy the keys that it had to skip. */
 const RETRY_SKIPPED_MS = 60_000
 /**
@@ -109,7 +115,13 @@ export function refuseClearedSource(
   if (copied === undefined || current <= copied) return
   const into = quote(target.bucket.name)
   throw new CommandError(
-    `the source ${quote(source.name)} was cleared or deleted, so the mirror stops and leaves ${into} as it is. To copy the source anew, give --into an empty bucket, or clear ${into} if you no longer need its keys`,
+    `the source ${quote(source.name)} was cleared or deleted, so the mirror stops and leaves ${into} as it is. To copy the source anew, give --into an empty bucket, or delete ${into} and create it again if you no longer need its keys`,
+  )
+}
+
+function failedOver({ name }: Bucket): CommandError {
+  return new CommandError(
+    `the target ${quote(name)} has stopped being a standby, so its clients may have written it, and the mirror stops. After a failover or a move, this mirror is no longer needed`,
   )
 }
 
@@ -142,7 +154,7 @@ export class MirrorLoop {
   #wholeSince: number | null = null
   #recheckAt = 0
   #retrySkippedAt = 0
-  #generationCheckAt = 0
+  #targetCheckAt = 0
 
   constructor(parts: MirrorParts, state: MirrorState, targetHasHints: boolean) {
     this.parts = parts
@@ -173,19 +185,41 @@ export class MirrorLoop {
 
   /** Does the checks that are due, and copies one page. Returns false when `--once` is done. */
   async step(): Promise<boolean> {
+    const ended = new AbortController()
     try {
-      return await this.#step()
+      return await Promise.race([this.#step(), this.#watchTarget(ended.signal)])
     } catch (error) {
-      // A deleted bucket refuses the writes that expect its mode.
-      const isWrongMode = error instanceof CommandError && error.problemCode === 'wrong-bucket-mode'
-      if (isWrongMode && (await this.#checkGeneration())) return true
+      // A deleted bucket also refuses the reads that expect its mode.
+      const code = error instanceof CommandError ? error.problemCode : undefined
+      const isRefused = code === 'not-standby' || code === 'wrong-bucket-mode'
+      if (isRefused && (await this.#checkTarget('all'))) return true
       throw error
+    } finally {
+      ended.abort()
     }
+  }
+
+  /** Rejects after a failover. A step may wait for ever for the source, whose outage is the usual cause of one. */
+  async #watchTarget(ended: AbortSignal): Promise<never> {
+    const { from, to, target } = this.parts
+    for (;;) {
+      await delay(WATCH_MS, undefined, { signal: ended })
+      const { epoch } = await to.ask(standbyStateOf(to.connection, target.bucket.name, 'one'))
+      if (ended.aborted || !this.#isFailover(epoch)) continue
+      from.connection.abort()
+      throw failedOver(target.bucket)
+    }
+  }
+
+  /** Whether the target has this epoch because its `standby` has changed. */
+  #isFailover(epoch: number): boolean {
+    const known = this.#state.epoch
+    return epoch > known && generationOfEpoch(epoch) === generationOfEpoch(known)
   }
 
   async #step(): Promise<boolean> {
     const { from, to, target, options } = this.parts
-    if (performance.now() >= this.#generationCheckAt) await this.#checkGeneration()
+    if (performance.now() >= this.#targetCheckAt) await this.#checkTarget()
     if (target.doubts.size > DOUBTS_MAX && (!options.once || this.#wholeSince !== null)) await delay(RECHECK_MS)
     else await this.#copyPage()
     if (target.doubts.size > 0 && performance.now() >= this.#recheckAt) await this.#recheck()
@@ -198,7 +232,7 @@ export class MirrorLoop {
     const awaitsDoubts = target.doubts.size > 0 && !isTargetIncomplete
     if (!options.once || !isCopied || awaitsDoubts) return true
     for (const { connection, ask } of [from, to]) await ask(connection.confirm())
-    return await this.#checkGeneration()
+    return await this.#checkTarget()
   }
 
   /** Stores the mirror's state. `writing` are the keys that are about to be written, which are stored as in doubt. */
@@ -212,20 +246,21 @@ export class MirrorLoop {
     return to.ask(store.save(isLosing ? { ...state, needsPrune: true, provenGeneration: undefined } : state))
   }
 
-  /** Checks whether the target bucket was cleared or deleted. If so, it starts over and returns true. */
-  async #checkGeneration(): Promise<boolean> {
+  /** Throws after a failover. If the target bucket was deleted, it starts over and returns true. */
+  async #checkTarget(nodes: 'one' | 'all' = 'one'): Promise<boolean> {
     const { to, target } = this.parts
-    const known = this.#state.generation
-    const current = await to.ask(generationOf(to.connection, target.bucket.name, 'one'))
-    const isDropped = known !== null && current !== known
-    if (isDropped) {
-      this.#state.needsPrune = false
-      this.#state.provenGeneration = undefined
-      await this.#startOver('the target was cleared or deleted, so all keys are copied again', null)
-    }
-    this.#state.generation = current
-    this.#generationCheckAt = performance.now() + RECHECK_MS
-    return isDropped
+    const { epoch } = await to.ask(standbyStateOf(to.connection, target.bucket.name, nodes))
+    this.#targetCheckAt = performance.now() + RECHECK_MS
+    if (epoch === this.#state.epoch) return false
+    // One node may lag. If all have an earlier epoch, the target was rolled back.
+    if (epoch < this.#state.epoch && nodes === 'one') return await this.#checkTarget('all')
+    if (this.#isFailover(epoch)) throw failedOver(target.bucket)
+    // A bucket that takes the place of the target may have keys already.
+    this.#state.needsPrune = true
+    this.#state.provenGeneration = undefined
+    const next = await this.#startOver('the target was cleared or deleted, so all keys are copied again', null)
+    this.#state.epoch = target.epoch = next
+    return true
   }
 
   /**
@@ -277,7 +312,8 @@ export class MirrorLoop {
     this.#state.provenGeneration = await this.#askSourceGeneration()
   }
 
-  async #startOver(warning: string, expiredCursor: string | null): Promise<void> {
+  /** Returns the target's present standby epoch. */
+  async #startOver(warning: string, expiredCursor: string | null): Promise<number> {
     const { source, warn, prepare } = this.parts
     await this.#confirmSource()
     if (this.#state.cursor !== null) {
@@ -289,9 +325,10 @@ export class MirrorLoop {
     this.isCaughtUp = false
     this.#expiredCursor = expiredCursor
     this.#planPrune()
-    const [{ settings }] = await prepare()
-    if (settings['conflict'] !== source.settings['conflict'])
+    const { source: current, epoch } = await prepare()
+    if (current.settings['conflict'] !== source.settings['conflict'])
       throw new CommandError(`${quote(source.name)} now has another mode in both clusters; start the mirror again`)
+    return epoch
   }
 
   #waitMs(): number {
@@ -328,7 +365,8 @@ export class MirrorLoop {
       this.#missDeletes(page === 'cursor-expired: too-old')
       const rest = this.needsPrune ? 'stay in the target until a run with --prune' : 'are deleted'
       const warning = `the source cannot continue from the cursor (${escapeText(page)}), so all keys are compared again; those that it lacks ${rest}`
-      return await this.#startOver(warning, this.#state.cursor)
+      await this.#startOver(warning, this.#state.cursor)
+      return
     }
     this.#passBeganAtMs ??= Date.now()
     this.isCaughtUp &&= !page.more
@@ -338,8 +376,6 @@ export class MirrorLoop {
     // A loss is not a change, so an empty page does not show that the source is intact.
     await this.#confirmSource({ isPage: true })
     if (values.size > 0) {
-      // A write to a deleted bucket would create it with default settings, some of which cannot change later.
-      if (await this.#checkGeneration()) return
       await this.save([...values.keys()])
       const records = [...values].flatMap(([key, known]) => (known === null ? [] : [{ key, values: known }]))
       await to.ask(target.apply(records, 'quorum'))

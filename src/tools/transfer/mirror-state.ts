@@ -6,6 +6,7 @@
 
 import { hash } from 'node:crypto'
 import { bucketPath, kvPath } from '../../clients/client/transport/http.ts'
+import { generationOfEpoch, standbyEpochOf } from '../../core/membership/standby.ts'
 import { type Answer, expectSuccess } from '../command/answers.ts'
 import { flagAt, jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
 import { listPages, readResults } from './bucket-reader.ts'
@@ -18,8 +19,8 @@ export interface MirrorState {
   readonly doubts: readonly string[]
   /** The target has everything that the source had at this time. */
   readonly syncedAtMs: number | null
-  /** The generation of the target bucket that got those changes. Null before the first. */
-  readonly generation: number | null
+  /** The standby epoch of the target bucket that got those changes. In any other, this position is void. */
+  readonly epoch: number
   /** The keys that the cursor has passed although they could not be copied. */
   readonly skipped: readonly string[]
   /** The cluster that got the changes, since a restore can copy this record to another. Null in a state of 0.3.0. */
@@ -104,7 +105,8 @@ export class StateStore {
       cursor: textAt(state, 'cursor'),
       doubts: textsAt(state, 'doubts'),
       syncedAtMs: numberAt(state, 'syncedAtMs'),
-      generation: numberAt(state, 'generation'),
+      // Up to release 0.11.0, a state had only the generation. It holds until `standby` changes a second time.
+      epoch: numberAt(state, 'epoch') ?? standbyEpochOf(numberAt(state, 'generation') ?? 0, 1),
       skipped: textsAt(state, 'skipped'),
       targetId: textAt(state, 'targetId'),
       sourceGeneration: numberAt(state, 'sourceGeneration') ?? undefined,
@@ -114,7 +116,8 @@ export class StateStore {
   }
 
   async save(state: MirrorState): Promise<void> {
-    const bytes = Buffer.from(JSON.stringify(state))
+    // The command of release 0.11.0 needs the generation, to notice a deleted target after a rollback.
+    const bytes = Buffer.from(JSON.stringify({ ...state, generation: generationOfEpoch(state.epoch) }))
     while (!(await (bytes.length <= this.#partBytes ? this.#put(this.#key, bytes) : this.#putParts(bytes))))
       this.#partBytes = Math.max(PART_BYTES.min, Math.min(this.#partBytes, bytes.length) >> 1)
   }

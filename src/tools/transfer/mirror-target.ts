@@ -6,36 +6,78 @@
 
 import { bucketPath } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
-import { bodyIn, expectJson, failure as errorOf } from '../command/answers.ts'
+import { shellWord } from '../../support/shell-word.ts'
+import { type Answer, bodyIn, expectJson, failure as errorOf } from '../command/answers.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'
 import { BODY } from '../command/bodies.ts'
 import { escapeText, quote } from '../command/text.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
+import { holdsKeys } from './bucket-reader.ts'
 import { BucketWriter, type Outcome } from './bucket-writer.ts'
-import { type Bucket, configuredBuckets } from './buckets.ts'
+import { type Bucket, configuredBuckets, isStandby, lookUpBucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 import { concernsKey, type Deletion, isAbsent, KeyStore, readInGroups } from './key-store.ts'
-import { lookUpTarget } from './new-bucket.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
 
-/** Gives a bucket that is not configured the source's settings, and refuses one of another mode. */
-export async function prepareTarget(connection: Connection, { name, settings }: Bucket, warn: Warn): Promise<Bucket> {
+const IF_NEW = { 'if-none-match': '*' }
+
+/** Creates a bucket that does not exist as a standby with the source's settings, and refuses one of another mode. */
+export async function prepareTarget(connection: Connection, { name, settings }: Bucket): Promise<Bucket> {
   let node: string | undefined
-  let refusal = ''
-  if (!(await configuredBuckets(connection)).has(name)) {
-    const answer = await connection.ask({ method: 'PUT', path: bucketPath(name), json: settings })
-    if (bodyIn(answer, BODY.settings) !== null) node = answer.origin
-    else refusal = `cannot give ${quote(name)} the settings of the source: ${errorOf(answer).message}`
+  const isConfigured = (await configuredBuckets(connection)).has(name)
+  if (!isConfigured && !(await holdsKeys(connection, await lookUpBucket(connection, name)))) {
+    const json = { ...settings, standby: true }
+    const answer = await connection.ask({ method: 'PUT', path: bucketPath(name), headers: IF_NEW, json })
+    // With 412, somebody else has just created it, such as another shard.
+    if (answer.status !== 412 && bodyIn(answer, BODY.settings) === null) {
+      const { message, status } = errorOf(answer)
+      const advice = `or create it with the source's settings, such as: quorate bucket ${shellWord(name)} conflict=${escapeText(String(settings['conflict']))} standby=true`
+      throw new CommandError(`cannot create ${quote(name)}: ${message}\nfix the cause, ${advice}`, status)
+    }
+    node = answer.origin
   }
-  const bucket = await lookUpTarget(connection, name, node)
+  const bucket = await lookUpBucket(connection, name, node)
   const [held, wanted] = [bucket.settings, settings].map(({ conflict }) => escapeText(String(conflict)))
-  if (held !== wanted) {
-    const advice = `the source has conflict=${wanted}; delete the bucket, or create it in that mode`
-    throw new CommandError(`${refusal && `${refusal}\n`}the bucket ${quote(name)} has conflict=${held}, but ${advice}`)
-  }
-  if (refusal !== '') warn(`the target keeps its default settings; ${refusal.replace(/\n */g, ': ')}`)
+  if (held !== wanted)
+    throw new CommandError(
+      `the bucket ${quote(name)} has conflict=${held}, but the source has conflict=${wanted}; delete the bucket, or create it in that mode`,
+    )
   return bucket
+}
+
+/** See `core/membership/standby.ts`. */
+export interface StandbyState {
+  readonly isStandby: boolean
+  readonly epoch: number
+}
+
+/** Nodes learn of a change at slightly different times, so `all` returns the latest state that any of them reports. */
+export async function standbyStateOf(
+  connection: Connection,
+  bucket: string,
+  nodes: 'one' | 'all',
+): Promise<StandbyState> {
+  const stateIn = (answer: Answer): StandbyState => {
+    const settings = expectJson(answer, BODY.settings)
+    return { isStandby: isStandby({ settings }), epoch: Number(answer.headers.get('quorate-standby-epoch') ?? -1) }
+  }
+  const first = await connection.askWithQuorum(bucketPath(bucket))
+  const others = nodes === 'all' ? await connection.askEach(bucketPath(bucket)) : []
+  const latest = [first, ...others].map(stateIn).reduce((a, b) => (b.epoch > a.epoch ? b : a))
+  if (latest.epoch >= 0) return latest
+  throw new CommandError(
+    'the mirror needs the header Quorate-Standby-Epoch; upgrade all members of this cluster, and let your proxy pass it on',
+  )
+}
+
+/** Returns the bucket's standby epoch. Throws unless it is a standby. */
+export async function requireStandby(connection: Connection, bucket: string): Promise<number> {
+  const state = await standbyStateOf(connection, bucket, 'all')
+  if (state.isStandby) return state.epoch
+  throw new CommandError(
+    `the bucket ${quote(bucket)} is not a standby, so its clients may be writing it, and the mirror leaves it as it is. After a failover or a move, this mirror is no longer needed. If the source should overwrite this bucket, run this in the target: quorate bucket ${shellWord(bucket)} standby=true`,
+  )
 }
 
 /**
@@ -68,17 +110,19 @@ export class MirrorTarget {
   readonly bucket: Bucket
   readonly #connection: Connection
   readonly #warn: Warn
-  readonly #headers: Readonly<Record<string, string>>
+  /** The writers share this object, so `epoch` changes their requests too. */
+  readonly #headers: Record<string, string>
   readonly #writers: Readonly<Record<'quorum' | 'all', BucketWriter>>
   #absent: string[] = []
   #failure: CommandError | null = null
 
-  constructor(connection: Connection, bucket: Bucket, warn: Warn) {
+  constructor(connection: Connection, bucket: Bucket, epoch: number, warn: Warn) {
     this.#connection = connection
     this.bucket = bucket
     this.#warn = warn
     const mode = String(bucket.settings['conflict'])
     this.#headers = { 'quorate-w': 'quorum', 'quorate-sloppy': '?0', 'quorate-expect-conflict': mode }
+    this.epoch = epoch
     const writer = (readLevels: readonly Level[]): BucketWriter =>
       new BucketWriter(connection, bucket, {
         policy: 'replace',
@@ -92,6 +136,15 @@ export class MirrorTarget {
         onOutcome: (outcome, key) => this.#note(outcome, key),
       })
     this.#writers = { quorum: writer(['quorum']), all: writer(['all', 'quorum']) }
+  }
+
+  /** The standby epoch in which the target accepts this mirror's writes. */
+  get epoch(): number {
+    return Number(this.#headers['quorate-mirror'])
+  }
+
+  set epoch(epoch: number) {
+    this.#headers['quorate-mirror'] = String(epoch)
   }
 
   /**

@@ -1,5 +1,6 @@
 // Sets up a mirror: checks both buckets, and finds the stored position from which `mirror-loop.ts` continues.
 
+import { generationOfEpoch } from '../../core/membership/standby.ts'
 import { shellWord } from '../../support/shell-word.ts'
 import { CommandError, UsageError } from '../command/exit-status.ts'
 import { hintsWarning } from '../command/hints-warning.ts'
@@ -9,10 +10,10 @@ import { type Bucket, lookUpBucket } from './buckets.ts'
 import type { Warn } from './environment.ts'
 import { claimTarget, lookUpNamedTarget } from './mirror-into.ts'
 import { MirrorLoop, type MirrorOptions, type MirrorParts, refuseSourceWithLoss, type Side } from './mirror-loop.ts'
-import { type MirrorState, namedSourceId, StateStore } from './mirror-state.ts'
-import { MirrorTarget, prepareTarget } from './mirror-target.ts'
+import { type Head, type MirrorState, namedSourceId, StateStore } from './mirror-state.ts'
+import { MirrorTarget, prepareTarget, requireStandby } from './mirror-target.ts'
 
-const NO_STATE = { cursor: null, doubts: [], skipped: [], syncedAtMs: null, generation: null }
+const NO_STATE = { cursor: null, doubts: [], skipped: [], syncedAtMs: null }
 
 export async function prepareMirror(from: Side, to: Side, options: MirrorOptions, warn: Warn): Promise<MirrorLoop> {
   const { into, cursorBucket, shard = '0/1' } = options
@@ -27,18 +28,19 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
   const sourceId = into === undefined ? clusterId : namedSourceId(clusterId, options.bucket)
   const store = new StateStore(to.connection, cursorBucket, into ?? options.bucket, sourceId, shard)
   await refuseSourceWithLoss({ from, to, store })
-  const prepare = async (): Promise<readonly [Bucket, Bucket]> => {
+  const prepare: MirrorParts['prepare'] = async () => {
     const bucket = await lookUpSource(from, options)
     await refuseSourceWithLoss({ from, to, store }, bucket)
-    const target =
-      into === undefined ? prepareTarget(to.connection, bucket, warn) : lookUpNamedTarget(to.connection, bucket, into)
-    return [bucket, await to.ask(target)]
+    const target = await to.ask(
+      into === undefined ? prepareTarget(to.connection, bucket) : lookUpNamedTarget(to.connection, bucket, into),
+    )
+    return { source: bucket, target, epoch: await to.ask(requireStandby(to.connection, target.name)) }
   }
-  const [source, bucket] = await prepare()
+  const { source, target: bucket, epoch } = await prepare()
   // This comes before the mirror's own writes, whose hints do no harm.
   const hasHints = options.prune === true && (await to.ask(hasPendingHints(to.connection, bucket)))
   if (hasHints) warn(`target: ${hintsWarning(bucket.name, 'keys that the source lacks may come back')}`)
-  const target = new MirrorTarget(to.connection, bucket, warn)
+  const target = new MirrorTarget(to.connection, bucket, epoch, warn)
   const parts = { from, to, source, target, store, options, warn, prepare }
   return new MirrorLoop(parts, await startingState(parts), hasHints)
 }
@@ -51,13 +53,15 @@ async function startingState(parts: MirrorParts): Promise<MirrorState> {
   const { from, to, target, store, options, warn } = parts
   const isMove = options.into !== undefined
   const targetId = to.connection.clusterId
+  const { epoch } = target
+  const copying = isMove ? [] : await to.ask(headsWithCursor(store))
   // The keys are listed before the states, because another shard may be starting too.
   const readLevels = isMove ? target.bucket.readLevels : (['quorum'] as const)
   const isEmpty = !(await to.ask(holdsKeys(to.connection, { ...target.bucket, readLevels })))
   const heads = await to.ask(store.heads())
   const foreign = heads.filter((head) => head.sourceId !== store.sourceId)
   const isConfirmed = isEmpty || options.newSource === from.connection.clusterId
-  const claim = isMove ? await claimTarget(parts, isEmpty, heads) : null
+  const sourceGeneration = isMove ? await claimTarget(parts, isEmpty, heads) : undefined
   // A mirror of 0.3.0 may have stored a cursor for this source without any confirmation.
   if (!isMove && foreign[0] && !isConfirmed && (foreign.length === heads.length || options.prune))
     throw new CommandError(
@@ -69,16 +73,32 @@ async function startingState(parts: MirrorParts): Promise<MirrorState> {
   const isOwn = stored !== null && stored !== 'damaged' && (stored.targetId ?? targetId) === targetId
   if (stored !== null && !isOwn)
     warn('the stored cursor is damaged or was written for a different target cluster, so all keys are compared again')
-  const shards = Number(options.shard?.split('/')[1] ?? 1)
-  // Whether an earlier mirror has copied keys under a cursor from which this one cannot continue.
-  const needsPrune = stored !== null || options.newSource !== undefined || heads.some((head) => head.shards !== shards)
-  const isCurrent = isOwn && (claim === null || claim.generation === stored.generation)
-  const earlier = isCurrent ? stored : { ...NO_STATE, needsPrune }
-  const state = { ...earlier, ...claim, targetId, cursor: isEmpty ? null : earlier.cursor }
+  const isValid = isOwn && stored.epoch === epoch
+  if (isOwn && !isValid) {
+    const isDropped = generationOfEpoch(stored.epoch) !== generationOfEpoch(epoch)
+    const cause = isDropped ? 'was cleared or deleted' : 'has not been a standby all the time'
+    warn(`the target ${cause} since the cursor was stored, so all keys are compared again`)
+  }
+  // The keys may be those of other shards. The loop then finds that none is its own, and that no prune is needed.
+  const earlier = isValid ? stored : { ...NO_STATE, needsPrune: !isEmpty || stored !== null }
+  const state = { ...earlier, epoch, sourceGeneration, targetId, cursor: isEmpty ? null : earlier.cursor }
   // The target must name a source at all times, so the new one is stored before the old one is deleted.
   await to.ask(store.save(state))
-  if (isConfirmed) await to.ask(store.forget(isEmpty && !isMove ? heads : foreign))
+  if (isConfirmed) await to.ask(store.forget(isEmpty ? [...foreign, ...copying] : foreign))
   return state
+}
+
+/**
+ * The states whose cursors are void if the target turns out to be empty. They are read first, so that they include no
+ * shard that is starting too.
+ */
+async function headsWithCursor(store: StateStore): Promise<Head[]> {
+  const found: Head[] = []
+  for (const head of await store.heads()) {
+    const state = await store.load(head.key)
+    if (state === 'damaged' || typeof state?.cursor === 'string') found.push(head)
+  }
+  return found
 }
 
 async function lookUpSource({ connection, ask }: Side, { bucket, into }: MirrorOptions): Promise<Bucket> {

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { escapeText } from '../command/text.ts'
 import { DEFAULT_BUCKET, settingNamed } from '../../core/membership/bucket-settings.ts'
-import type { Settings } from './buckets.ts'
+import { type Settings, withoutStandby } from './buckets.ts'
 
 export interface SettingChange {
   readonly setting: string
@@ -14,9 +14,10 @@ export interface SettingChange {
 /** A node omits some settings while they have their default values. */
 const DEFAULTS: Settings = { ...DEFAULT_BUCKET }
 
+/** It leaves out `standby`, which only a request that names it may change. */
 export function changesBetween(before: Settings, after: Settings): SettingChange[] {
   const valueIn = (settings: Settings, name: string): unknown => settings[name] ?? DEFAULTS[name]
-  return Object.keys({ ...after, ...before })
+  return Object.keys(withoutStandby({ ...after, ...before }))
     .map((setting) => ({ setting, from: valueIn(before, setting), to: valueIn(after, setting) }))
     .filter(({ from, to }) => !isDeepStrictEqual(from, to))
 }

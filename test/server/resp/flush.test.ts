@@ -3,7 +3,7 @@
 
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
-import { runCli } from '../../tools/cli/fake-node.ts'
+import { runCli, saying } from '../../tools/cli/fake-node.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
@@ -123,4 +123,37 @@ test.each([
   await client.send('WATCH', key)
   await flush(3)
   expect(await client.pipeline('MULTI', `SET ${key} w`, 'EXEC')).toEqual(['+OK', '+QUEUED', expected])
+})
+
+test.for([
+  [5, { conflict: 'atomic' }],
+  [6, { preset: 'cache' }],
+] as const)('a standby refuses a flush and every other write, and serves reads: %i', async ([database, settings]) => {
+  const change = (json: object) =>
+    runCli([
+      'bucket',
+      `redis-${database}`,
+      ...Object.entries(json).map((pair) => pair.join('=')),
+      '--url',
+      cluster.urls[0],
+    ])
+  await change(settings)
+  using client = await clientOf(database)
+  await client.pipeline('SET k 1', 'HSET h f v')
+  expect(await change({ standby: true })).toMatchObject({ status: 0, stderr: saying(/are absent.*node-2/) })
+  const refused = saying(/^-READONLY /)
+  const script = (call: string): string[] => ['EVAL', `return redis.call(${call})`, '1', 'k']
+  const writes = ['SET k 2', 'INCR k', 'DEL k h', 'MSET a 1 b 2', 'EXPIRE k 5', 'HSET h f w', 'FLUSHDB', 'FLUSHALL']
+  for (const write of [...writes, script("'SET', KEYS[1], 2")])
+    expect(await client.pipeline('GET k', 'GET k', write, 'GET k'), String(write)).toEqual(['$1', '$1', refused, '$1'])
+  expect((await client.pipeline('MULTI', 'INCR k', 'EXEC')).at(-1)).toEqual(refused)
+  expect((await client.pipeline('MULTI', 'GET k', 'HGET h f', 'EXEC')).at(-1)).toEqual(['*2', '$1', '$v'])
+  expect(await client.pipeline(script("'GET', KEYS[1]"), 'HGET h f', 'HGET h f', 'HLEN h')).toEqual([
+    '$1',
+    '$v',
+    '$v',
+    ':1',
+  ])
+  await change({ standby: false })
+  expect(await client.send('INCR', 'k')).toBe(':2')
 })

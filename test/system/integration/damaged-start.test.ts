@@ -46,6 +46,7 @@ beforeAll(async () => {
   await configure(standby.node(0).url, 'notes', { conflict: 'lww' })
   const stray = keyUrl(standby.node(0).url, 'notes', 'stray')
   await send('PUT', stray, 'text')
+  await configure(standby.node(0).url, 'notes', { standby: true })
   runningMirror = mirror('--prune')
   // Pruning follows the copy, so the mirror is idle when its source stops.
   const isPruned = async (): Promise<boolean> => (await fetch(stray, { method: 'HEAD' })).status === 404

@@ -8,7 +8,7 @@ import { startCluster, type TestCluster } from '../../../src/tools/testing/index
 import { Connection, ReplacedError } from '../../../src/tools/transfer/connection.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
-import { configure, keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
+import { configure, keyUrl, putAsMirror, send, storedTexts, storedValues } from './stored-values.ts'
 
 vi.setConfig({ testTimeout: 200_000, hookTimeout: 200_000 })
 const POLL = { timeout: 100_000, interval: 100 }
@@ -66,7 +66,7 @@ test('keys that concurrent writes have taken beyond the limits are mirrored and 
   ])
   expect(await cli(`mirror --from ${main} --to ${other} --bucket siblings --once`)).toMatchObject({ status: 0 })
   expect(await storedTexts(other, 'siblings', 'k')).toEqual(wanted[0])
-  await expect(send('PUT', keyUrl(other, 'siblings', 'k'), 'more')).rejects.toThrow('too-many-siblings')
+  await expect(putAsMirror(other, 'siblings', 'k', 'more')).rejects.toThrow('too-many-siblings')
   const file = join(scratchDirectory(), 'backup')
   await cli(`backup ${file} --url ${main}`)
   for (const mode of modes) await send('DELETE', `${keyUrl(main, mode, 'k')}?w=all`)
@@ -113,6 +113,7 @@ test('when a cluster is replaced, running commands stop, and nothing is deleted 
 
   await cli(`restore ${file} --url ${other}`)
   await send('PUT', keyUrl(other, 'out', 'own'), 'v')
+  await configure(other, 'out', { standby: true })
   expect(await cli(`${outward} --once`)).toMatchObject({
     stdout: saying('2 written, 0 deleted'),
     stderr: saying('different target'),

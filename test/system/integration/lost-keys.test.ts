@@ -193,7 +193,8 @@ test('the earlier backup restores the keys, and accepting the loss ends the erro
 
 test('after a lost disk, the tools guard only the bucket that had a single copy', WITHIN, async () => {
   for (const n of [1, 2]) {
-    for (const bucket of [`n${n}`, `copy${n}`]) await configure(url, bucket, { n, changesSeconds: 3600 })
+    await configure(url, `n${n}`, { n, changesSeconds: 3600 })
+    await configure(url, `copy${n}`, { n, standby: true })
     await write(`n${n}`, 'key')
   }
   await cluster.kill(1, 'SIGTERM')

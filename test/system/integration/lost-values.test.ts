@@ -92,7 +92,7 @@ test('an export and a backup name the lost key, save the others and fail', WITHI
   expect(lines.map((line) => (JSON.parse(line) as { key: string }).key).sort()).toEqual(['a', 'b', 'y', 'z'])
   const backup = await cli('backup', fileOf('lacking'), '--json')
   expect([backup.status, JSON.parse(backup.stdout)]).toMatchObject([1, { keys: 8, lost: 2 }])
-  expect((await cli('restore', fileOf('lacking'), '--verify')).status).toBe(0)
+  expect((await cli('restore', fileOf('lacking'), '--verify')).status).toBe(1)
   expect(JSON.parse((await cli('backup', fileOf('salvaged'), '--r', '1', '--json')).stdout)).toMatchObject({
     keys: 8,
     lost: 2,
@@ -106,6 +106,7 @@ test(
     await using standby = await startCluster({ nodes: 1 })
     const [to] = standby.urls
     await send('PUT', keyUrl(to, 'files', 'lost'), 'the last copy')
+    await runCli(['bucket', 'files', 'standby=true', '--url', to])
     for (const [written, ...flags] of [[4, '--prune'], [0]] as const) {
       const ran = await runCli(['mirror', '--from', url, '--to', to, '--bucket', 'files', '--once', '--json', ...flags])
       expect(ran).toMatchObject({ status: 1, stderr: saying('"lost" in "files" is skipped: source: value-lost') })

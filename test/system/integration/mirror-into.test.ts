@@ -12,7 +12,8 @@ import { slowDown } from '../../server/http/in-memory-node.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
 import { advisedCommand } from '../../tools/transfer/advice.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
-import { keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
+import { IS_RELEASE } from '../../suites.ts'
+import { keyUrl, putAsMirror, send, storedTexts, storedValues } from './stored-values.ts'
 
 vi.setConfig({ testTimeout: 200_000 })
 const POLL = { timeout: 100_000, interval: 20 }
@@ -27,6 +28,11 @@ const keysOf = async (bucket: string): Promise<string[]> => (await Array.fromAsy
 const put = (bucket: string, key: string, text = 'v', headers = {}) =>
   send('PUT', keyUrl(url, bucket, key), text, headers)
 const clear = (bucket: string) => db.bucket(bucket).clear()
+/** A standby cannot be cleared. */
+async function recreate(standby: string): Promise<void> {
+  await db.deleteBucket(standby)
+  await db.createBucket(standby, { standby: true })
+}
 let moves = 0
 
 /** A source with n=1 that holds `keys`, and an empty target. */
@@ -34,7 +40,7 @@ async function move(keys: readonly string[], settings: BucketChanges = {}) {
   const source = `old/${++moves}`
   const target = `new/${moves}`
   await db.createBucket(source, { n: 1, changesSeconds: 3600, ...settings })
-  await db.createBucket(target, settings)
+  await db.createBucket(target, { ...settings, standby: true })
   for (const key of keys) await put(source, key)
   const line = ['mirror', '--from', url, '--bucket', source, '--into', target]
   const run = (...flags: string[]) => runCli([...line, ...flags])
@@ -64,9 +70,9 @@ test('refuses what could harm a bucket, and stores nothing then', async () => {
     [['--into', CURSORS], 2, 'cursors'],
     [['--cursor-bucket', target], 2, 'cursors'],
     [['--new-source', 'id'], 2, 'does not go with'],
-    [['--into', 'none'], 1, 'quorate bucket none n=3 conflict=lww'],
+    [['--into', 'none'], 1, 'quorate bucket none n=3 conflict=lww standby=true'],
     [['--into', 'atomic'], 1, 'conflict=atomic'],
-    [['--into', 'used', '--prune', '--from-start'], 1, 'is not empty'],
+    [['--into', 'used', '--prune', '--from-start'], 1, 'is not a standby'],
     [['--bucket', 'counters'], 1, 'restore --into'],
     [['--into', 'cache'], 1, 'may drop keys'],
     [['--bucket', 'cache'], 1, 'is a cache'],
@@ -89,15 +95,28 @@ test('keeps a cursor for each pair of buckets, which holds only for the keys tha
   expect(await one.catchUp('--into', other.target)).toMatchObject({ written: 2 })
   expect(await one.catchUp()).toMatchObject({ written: 0, unchanged: 0 })
   expect(await other.run('--once')).toMatchObject(notEmpty)
-  await clear(one.target)
-  await put(one.target, 'mine')
-  expect(await one.run('--once', '--prune')).toMatchObject(notEmpty)
+  expect(await other.run('--once', '--prune')).toMatchObject(notEmpty)
+})
+
+test('a move ends with standby=false, and the way back needs a prune', async () => {
+  const { source, target, run, catchUp } = await move(['a', 'b'], { changesSeconds: 3600 })
+  await catchUp()
+  await db.createBucket(target, { standby: false })
+  await put(target, 'new')
+  await db.bucket(target).delete('a')
+  await db.bucket(source).delete('b')
+  expect(await run('--once', '--prune')).toMatchObject({ status: 1, stderr: saying('is not a standby') })
+  await db.createBucket(source, { standby: true })
+  const back = ['--bucket', target, '--into', source]
+  expect(await run('--once', ...back)).toMatchObject({ status: 1, stderr: saying(/is not empty.*--once --prune/) })
+  await catchUp('--prune', ...back)
+  for (const bucket of [source, target]) expect(await keysOf(bucket)).toEqual(['b', 'new'])
 })
 
 test('copies to another cluster beside a mirror of the same name, with tokens for only the buckets', async () => {
   const { source, target, catchUp } = await move(['a'])
   const standby = await serve()
-  for (const name of [source, target]) await standby.admin.createBucket(name, {})
+  for (const name of [source, target]) await standby.admin.createBucket(name, { standby: true })
   standby.accept(
     ['mirror'],
     [source, target, CURSORS].map((name) => `write:${name}`),
@@ -116,7 +135,7 @@ test('names the settings that the target lacks, and leaves them', async () => {
   const before = await db.bucketSettings(target)
   expect(await run('--once')).toMatchObject({ status: 0, stderr: saying('ttlSeconds=60 ordered=true') })
   expect(await db.bucketSettings(target)).toEqual(before)
-  await db.createBucket('volatile', { durability: 'memory' })
+  await db.createBucket('volatile', { durability: 'memory', standby: true })
   expect(await run('--once', '--into', 'volatile')).toMatchObject({ status: 0, stderr: saying('durability=memory') })
 })
 
@@ -164,7 +183,7 @@ describe.for(['clear', 'deletion'])('after a %s of the source', (kind) => {
   const drop = (bucket: string): Promise<unknown> => (kind === 'clear' ? clear(bucket) : db.deleteBucket(bucket))
   const stopped = { status: 1, stderr: saying('was cleared or deleted') }
 
-  test('a running mirror exits, and so does every later run until the target is cleared', async () => {
+  test('a running mirror exits, and so does every later run until the target is created again', async () => {
     const { source, target, run, catchUp } = await move(['a', 'b'])
     const running = run()
     await expect.poll(() => keysOf(target), POLL).toEqual(['a', 'b'])
@@ -175,7 +194,7 @@ describe.for(['clear', 'deletion'])('after a %s of the source', (kind) => {
     for (const flags of [[], ['--prune', '--from-start'], ['--prune', '--shard', '1/2']])
       expect(await run('--once', ...flags)).toMatchObject(stopped)
     expect(await keysOf(target)).toEqual(['a', 'b'])
-    await clear(target)
+    await recreate(target)
     await catchUp()
     expect(await keysOf(target)).toEqual(['c'])
   })
@@ -204,22 +223,25 @@ test('exits when its target is deleted, and does not create it again', async () 
   expect(await keysOf(target)).toEqual([])
 })
 
-test.for([true, false])('a kill within the first page hides no later delete (all members up: %s)', async (isWhole) => {
-  if (!isWhole) vi.spyOn(MirrorTarget.prototype, 'isWhole').mockResolvedValue(false)
-  const { source, target, line, run } = await move(['gone', 'kept', 'slow'])
-  const gate = slowDown(node, 'put')
-  const child = spawn(process.execPath, [MAIN, ...line], { env: WITHOUT_SETTINGS, stdio: 'ignore' })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  await expect.poll(() => keysOf(target), POLL).toEqual(['gone', 'kept'])
-  child.kill('SIGKILL')
-  await once(child, 'close')
-  gate.resolve()
-  await db.bucket(source).delete('gone')
-  const { status, stdout } = await run('--once', '--json')
-  expect([status, JSON.parse(stdout)]).toMatchObject([isWhole ? 0 : 1, { deleted: 1, inDoubt: isWhole ? 0 : 3 }])
-  expect(await keysOf(target)).toEqual(['kept', 'slow'])
-  expect(await storedTexts(url, target, 'slow')).toEqual(['v'])
-})
+test.for(IS_RELEASE ? [true, false] : [false])(
+  'a kill within the first page hides no later delete (all members up: %s)',
+  async (isWhole) => {
+    if (!isWhole) vi.spyOn(MirrorTarget.prototype, 'isWhole').mockResolvedValue(false)
+    const { source, target, line, run } = await move(['gone', 'kept', 'slow'])
+    const gate = slowDown(node, 'put')
+    const child = spawn(process.execPath, [MAIN, ...line], { env: WITHOUT_SETTINGS, stdio: 'ignore' })
+    onTestFinished(() => void child.kill('SIGKILL'))
+    await expect.poll(() => keysOf(target), POLL).toEqual(['gone', 'kept'])
+    child.kill('SIGKILL')
+    await once(child, 'close')
+    gate.resolve()
+    await db.bucket(source).delete('gone')
+    const { status, stdout } = await run('--once', '--json')
+    expect([status, JSON.parse(stdout)]).toMatchObject([isWhole ? 0 : 1, { deleted: 1, inDoubt: isWhole ? 0 : 3 }])
+    expect(await keysOf(target)).toEqual(['kept', 'slow'])
+    expect(await storedTexts(url, target, 'slow')).toEqual(['v'])
+  },
+)
 
 test.for(['siblings', 'lww', 'atomic'] as const)('the target equals a model after every run: %s', async (conflict) => {
   const anyKey = fc.string({ unit: 'binary', minLength: 1, maxLength: 4 }).filter((key) => !/^\.\.?$|\p{Cc}/u.test(key))
@@ -252,7 +274,7 @@ test.for(['siblings', 'lww', 'atomic'] as const)('the target equals a model afte
         model.set(key, [...(isSibling ? (model.get(key) ?? []) : []), text].sort())
       }
       const prunes = flags.length > 0
-      if (prunes && (await keysOf(target)).length > 0) await put(target, 'stray key')
+      if (prunes && (await keysOf(target)).length > 0) await putAsMirror(url, target, 'stray key', 'v')
       await Promise.all(shards.map((shard) => catchUp('--shard', shard, ...flags)))
       for (const bucket of [source, target]) expect(await keysOf(bucket)).toEqual([...model.keys()].sort())
       for (const [key, texts] of model) {
@@ -263,5 +285,5 @@ test.for(['siblings', 'lww', 'atomic'] as const)('the target equals a model afte
       }
     }
   })
-  await fc.assert(property, { numRuns: 6 })
+  await fc.assert(property, { numRuns: IS_RELEASE ? 6 : 2 })
 })

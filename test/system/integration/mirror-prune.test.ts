@@ -8,7 +8,7 @@ import { SeenLosses } from '../../../src/tools/transfer/seen-losses.ts'
 import { slowDown } from '../../server/http/in-memory-node.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
-import { keyUrl, send } from './stored-values.ts'
+import { keyUrl, putAsMirror, send } from './stored-values.ts'
 
 vi.setConfig({ testTimeout: 100_000 })
 
@@ -39,11 +39,11 @@ type Outcome = Awaited<ReturnType<typeof main.node.changes>>
 type Cause = Extract<Outcome, { type: 'cursor-expired' }>['cause']
 
 /** Refuses the next cursor, and leaves all deletes out of later pages, as if their tombstones were purged. */
-function expireCursor(cause: Cause | undefined): void {
+function expireCursor(cause: Cause): void {
   vi.restoreAllMocks()
   const changes = main.node.changes.bind(main.node)
   vi.spyOn(main.node, 'changes')
-    .mockResolvedValueOnce({ type: 'cursor-expired', cause: cause! })
+    .mockResolvedValueOnce({ type: 'cursor-expired', cause })
     .mockImplementation(async (options) => {
       const page = await changes(options)
       return page.type === 'changes' ? { ...page, changes: page.changes.filter(({ key }) => key === 'kept') } : page
@@ -51,13 +51,12 @@ function expireCursor(cause: Cause | undefined): void {
 }
 
 /** A mirror has copied two keys, and the source has then deleted `gone`. */
-async function afterDelete({ isMove = false, ownKey = '' } = {}) {
+async function afterDelete({ isMove = false } = {}) {
   const source = `b${mirrors++}`
   const target = isMove ? `${source}-new` : source
   await from.createBucket(source, { conflict: 'lww', changesSeconds: 3600 })
-  await to.createBucket(target, { conflict: 'lww' })
+  await to.createBucket(target, { conflict: 'lww', standby: true })
   await from.bucket(source).setMany({ gone: 1, kept: 1 })
-  if (ownKey !== '') await to.bucket(target).set(ownKey, 1)
   const line = ['mirror', '--from', main.url, '--to', standby.url, '--bucket', source, '--once']
   const once = async (...flags: string[]) => ({
     ...(await runCli([...line, ...(isMove ? ['--into', target] : []), ...flags])),
@@ -75,8 +74,7 @@ describe.for([false, true])('with --into: %s', (isMove) => {
     expect(await once()).toMatchObject(RIGHT)
   })
 
-  // A node of 0.10.0 names no cause.
-  test.for(['rollback', 'lost-keys', 'unknown', undefined] as const)(
+  test.for(isMove ? (['rollback'] as const) : (['rollback', 'lost-keys', 'unknown'] as const))(
     'after the cause %s, every run fails until one has pruned',
     async (cause) => {
       const { source, target, once } = await afterDelete({ isMove })
@@ -85,7 +83,7 @@ describe.for([false, true])('with --into: %s', (isMove) => {
         expect([await once(), await once()]).toMatchObject([NEEDS_PRUNE, NEEDS_PRUNE])
       }
       expect([await once('--prune'), await once()]).toMatchObject([RIGHT, RIGHT])
-      await Promise.all([from.bucket(source).set('gone', 1), to.bucket(target).set('gone', 1)])
+      await Promise.all([from.bucket(source).set('gone', 1), putAsMirror(standby.url, target, 'gone', '1')])
       await from.bucket(source).delete('gone')
       expireCursor('too-old')
       expect(await once()).toMatchObject(RIGHT)
@@ -93,10 +91,31 @@ describe.for([false, true])('with --into: %s', (isMove) => {
   )
 })
 
-test('a target that had keys of its own is not pruned unasked', async () => {
-  const { once } = await afterDelete({ ownKey: 'own' })
+test('a standby that was promoted meanwhile is not pruned unasked', async () => {
+  const { target, once } = await afterDelete()
+  await to.createBucket(target, { standby: false })
+  await to.bucket(target).set('own', 1)
+  const keys = ['gone', 'kept', 'own']
   expireCursor('too-old')
-  expect(await once()).toMatchObject({ ...NEEDS_PRUNE, keys: ['gone', 'kept', 'own'] })
+  expect(await once('--prune')).toMatchObject({ status: 1, keys, stderr: saying('is not a standby') })
+  await to.createBucket(target, { standby: true })
+  vi.restoreAllMocks()
+  expect(await once()).toMatchObject({ status: 1, stderr: saying(/not been a standby all the time.*--once --prune/s) })
+  expireCursor('too-old')
+  expect(await once()).toMatchObject({ ...NEEDS_PRUNE, keys: expect.arrayContaining(['own']) as unknown })
+  expect(await once('--prune')).toMatchObject(RIGHT)
+})
+
+test.for([
+  [[true], RIGHT],
+  [[true, false, true], { status: 1, stderr: NEEDS_PRUNE.stderr }],
+] as const)('a position of 0.11.0 goes on only if standby has changed once: %j', async ([changes, result]) => {
+  const { target, once } = await afterDelete()
+  const positions = to.bucket<object>('quorate-mirror', { codec: 'json' })
+  const [head] = await Array.fromAsync(positions.keys({ prefix: `${target}/` }))
+  await positions.update(head!, (state) => ({ ...state, epoch: undefined }))
+  for (const standby of changes) await to.createBucket(target, { standby })
+  expect(await once()).toMatchObject(result)
 })
 
 test('a mirror that has seen a loss does not prune unasked after the loss is accepted', async () => {
@@ -124,7 +143,7 @@ test.for([
 
 test.for(['clear', 'rollback'])('a prune deletes nothing if a %s comes while it reads the source', async (event) => {
   const { source, target, once } = await afterDelete()
-  await to.bucket(target).set('slow', 1)
+  await putAsMirror(standby.url, target, 'slow', '1')
   expireCursor('too-old')
   const gate = slowDown(main.node, 'get')
   main.node.asked.length = 0

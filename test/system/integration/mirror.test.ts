@@ -22,7 +22,7 @@ import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { RECEIPT } from '../../server/http/in-memory-node.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 import { IS_RELEASE } from '../../suites.ts'
-import { keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
+import { keyUrl, putAsMirror, send, storedTexts, storedValues } from './stored-values.ts'
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 200_000 })
 const POLL = { timeout: 120_000, interval: 50 }
@@ -39,14 +39,16 @@ let from: Client
 let to: Client
 
 /** Points the helpers below at two clusters. Returns the clean-up. */
-async function use(...clusters: [Side, Side]): Promise<() => Promise<unknown>> {
+async function use(...clusters: [Side, Side]): Promise<() => Promise<void>> {
   ;[source, target] = clusters
   const clients = await Promise.all([
     connect(source.urls, { timeout: '60s' }),
     connect(target.urls, { timeout: '60s' }),
   ])
   ;[from, to] = clients
-  return () => Promise.all(clients.map((client) => client.close()))
+  return async () => {
+    await Promise.all(clients.map((client) => client.close()))
+  }
 }
 
 beforeAll(() => use({ urls: [served[0].url] }, { urls: [served[1].url] }))
@@ -190,11 +192,11 @@ describe('quorate mirror', () => {
     })
     for (const _ of [1, 2]) await send('PUT', url, 'twice', { 'content-encoding': 'gzip', 'quorate-ttl': 'none' })
     expect(await mirrorOnce('copy')).toMatchObject({ written: 51, inDoubt: 0 })
-    expect(await to.bucketSettings('copy')).toEqual(await from.bucketSettings('copy'))
+    expect(await to.bucketSettings('copy')).toEqual({ ...(await from.bucketSettings('copy')), standby: true })
     const odd = (origin: string) => storedValues(origin, 'copy', 'odd')
     expect(await odd(target.urls[0])).toEqual(await odd(source.urls[0]))
 
-    await to.bucket('copy').setMany(keysUpTo(20).map((key) => [`own-${key}`, 1]))
+    for (const key of keysUpTo(20)) await putAsMirror(target.urls[0], 'copy', `own-${key}`, '1')
     await bucket.delete('key-0')
     await bucket.set('key-1', 'expired before it is copied', { ttl: '1ms' })
     // The feed may report the write and its expiry separately.
@@ -207,45 +209,42 @@ describe('quorate mirror', () => {
     expect(halves.map(({ deleted }) => deleted)).not.toContain(0)
     expect(await contents(to, 'copy')).toEqual(await contents(from, 'copy'))
 
-    await to.bucket('copy').clear()
+    await to.deleteBucket('copy')
     expect(await mirrorOnce('copy')).toMatchObject({ written: 49 })
     await bucket.clear()
     await bucket.set('new', 1)
     const stdout = saying('"written":1,"deleted":0')
     expect(await runOnce('copy')).toEqual({ status: 1, stdout, stderr: saying(/cleared.*--once --prune/s) })
-    const mirror = new Mirror('copy', '--metrics-port', '0')
+    // Other systems have only one loopback address.
+    const host = process.platform === 'linux' ? '127.0.0.2' : '127.0.0.1'
+    const mirror = new Mirror('copy', '--metrics-port', '0', '--metrics-host', host)
     expect(await mirror.metric('needs_prune')).toBe(1)
+    expect(mirror.output).toContain(`metrics at http://${host}:`)
     await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
     expect(await mirror.kill('SIGTERM')).toBe(0)
     expect(await mirrorOnce('copy', '--prune')).toMatchObject({ deleted: 49 })
   })
 
-  test.for(['siblings', 'lww'] as const)('fills a cleared or deleted %s target again', async (conflict) => {
-    const name = `refill-${conflict}`
-    const bucket = await filled(name, keysUpTo(5), { conflict, n: 2 })
-    const copied = async () => Object.keys(await contents(to, name)).sort()
-    const mirror = new Mirror(name, '--metrics-port', '0')
-    for (const drop of [() => to.bucket(name).clear(), () => to.deleteBucket(name), () => null]) {
-      await expect.poll(copied, POLL).toEqual(keysUpTo(5))
-      await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
-      await drop()
-      await bucket.set('key-0', Math.random())
-    }
-    expect(await to.bucketSettings(name)).toEqual(await from.bucketSettings(name))
-    expect(await mirror.metric('full_copies_total')).toBeGreaterThanOrEqual(3)
-    expect(await mirror.kill('SIGTERM')).toBe(0)
-    await to.bucket(name).clear()
-    await to.bucket(name).set('key-0', 'written by the mirror just before it stopped')
-    expect(await mirrorOnce(name)).toMatchObject({ written: 5, stderr: saying('target was cleared or deleted') })
-  })
-
-  // Other systems have only one loopback address.
-  test.runIf(process.platform === 'linux')('serves its metrics at --metrics-host', async () => {
-    await filled('host', ['k'])
-    const mirror = new Mirror('host', '--metrics-port', '0', '--metrics-host', '127.0.0.2')
-    await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
-    expect(mirror.output).toContain('metrics at http://127.0.0.2:')
-  })
+  test.for(IS_RELEASE ? (['siblings', 'lww'] as const) : (['lww'] as const))(
+    'fills a deleted %s target again',
+    async (conflict) => {
+      const name = `refill-${conflict}`
+      const bucket = await filled(name, keysUpTo(5), { conflict, n: 2 })
+      const copied = async () => Object.keys(await contents(to, name)).sort()
+      const mirror = new Mirror(name, '--metrics-port', '0')
+      for (const drop of [() => to.deleteBucket(name), () => null]) {
+        await expect.poll(copied, POLL).toEqual(keysUpTo(5))
+        await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
+        await drop()
+        await bucket.set('key-0', Math.random())
+      }
+      expect(await to.bucketSettings(name)).toEqual({ ...(await from.bucketSettings(name)), standby: true })
+      expect(await mirror.metric('full_copies_total')).toBeGreaterThanOrEqual(2)
+      expect(await mirror.kill('SIGTERM')).toBe(0)
+      await to.deleteBucket(name)
+      expect(await mirrorOnce(name)).toMatchObject({ written: 5, stderr: saying('target was cleared or deleted') })
+    },
+  )
 
   test('outlasts clears of the source, and exits if the source comes back in another mode', async () => {
     const bucket = await filled('cleared', [], { conflict: 'lww' })
@@ -316,7 +315,7 @@ describe('quorate mirror', () => {
       const cluster = await startCluster({ nodes: 1, args, token, ca: authority.cert, timeoutMs: 180_000 })
       const db = await connect(cluster.urls, { token, ca: authority.cert, timeout: '60s' })
       onTestFinished(() => db.close().then(() => cluster.stop()))
-      await db.createBucket('b', { changesSeconds: 3600 })
+      await db.createBucket('b', { changesSeconds: 3600, standby: name === 'to' })
       return { bucket: db.bucket('b'), scoped, flags: [`--${name}`, cluster.urls[0], `--${name}-tls-ca`, path('ca')] }
     }
     const [a, b] = await Promise.all([secured('from', 'read:b'), secured('to', 'write:b', 'write:quorate-mirror')])
@@ -330,7 +329,7 @@ describe('quorate mirror', () => {
     expect(await b.bucket.get('k')).toBe(1)
   })
 
-  test.for(['siblings', 'lww', 'atomic'] as const)(
+  test.for(IS_RELEASE ? (['siblings', 'lww', 'atomic'] as const) : (['siblings'] as const))(
     'does not let a %s target grow with overwrites',
     async (conflict) => {
       const name = `busy-${conflict}`
@@ -360,7 +359,7 @@ describe('quorate mirror', () => {
     const copy = () => storedTexts(target.urls[0], 'doubt', 'k')
     await expect.poll(copy, POLL).toEqual(['"k"'])
     expect(await mirror.metric('keys_in_doubt')).toBe(1)
-    await send('PUT', keyUrl(target.urls[0], 'doubt', 'k'), 'late')
+    await putAsMirror(target.urls[0], 'doubt', 'k', 'late')
     await expect.poll(copy, POLL).toEqual(['"k"'])
   })
 })
@@ -371,12 +370,14 @@ describe('while processes are killed', () => {
   beforeAll(async () => {
     const start = (...args: string[]) =>
       startCluster({ args: [...SMALL, ...SLOW_FAILURE_DETECTION, ...args], timeoutMs: 180_000 })
-    ;[source, target] = await Promise.all([start(), start('--value-bytes-max', String(TARGET_VALUE_BYTES))])
-    return use(source, target)
+    const starting = start('--value-bytes-max', String(TARGET_VALUE_BYTES))
+    // Only the release check kills nodes of both sides at once. The other tests need one cluster at a time.
+    ;[source, target] = await Promise.all([IS_RELEASE ? start() : starting, starting])
   })
-  afterAll(() => Promise.all([source?.stop(), target?.stop()]))
+  afterAll(() => Promise.all([...new Set([source, target])].map((cluster) => cluster?.stop())))
 
   test('a mirror removes a write of a killed run that appears after its key has changed', async () => {
+    onTestFinished(await use({ urls: [served[0].url] }, target))
     const bucket = await filled('late', ['other'])
     const doubts = async (): Promise<unknown> => {
       const [state] = await Array.fromAsync(
@@ -398,7 +399,7 @@ describe('while processes are killed', () => {
     // These stand for writes that only one replica had received when the mirror died.
     const cut = ['node-1', 'node-2'].map((peer) => ['node-0', peer])
     await send('PUT', `${target.urls[0]}/v1/dev/links`, JSON.stringify({ cut }), { 'content-type': 'application/json' })
-    for (const key of ['changed', 'deleted']) await send('PUT', `${keyUrl(target.urls[0], 'late', key)}?w=1`, 'late')
+    for (const key of ['changed', 'deleted']) await putAsMirror(target.urls[0], 'late', key, 'late', '?w=1')
     await target.kill(0)
     await target.heal()
     await bucket.set('changed', 'new')
@@ -413,6 +414,7 @@ describe('while processes are killed', () => {
 
   if (IS_RELEASE)
     test('a mirror loses nothing and adds no sibling while it and nodes of both sides are killed', async () => {
+      onTestFinished(await use(source, target))
       // A mirror sends the same requests to an lww bucket as to an atomic one.
       const MODES = ['siblings', 'atomic'] as const
       const keys = keysUpTo(60)
@@ -475,6 +477,7 @@ describe('while processes are killed', () => {
     })
 
   test('a consumer whose node is killed goes on through another, misses nothing and gets no key again', async () => {
+    onTestFinished(await use(source, target))
     const bucket = await filled('feed', keysUpTo(300), { conflict: 'lww' })
     await using first = await connect(source.urls[0], { discover: false })
     const seen: string[] = []

@@ -179,7 +179,8 @@ describe('transfers', () => {
 
   test('a mirror stores its cursor under every policy', async () => {
     const mirror = async (from: Site, to: Site, bucket: string, token: string, ...more: string[]): Promise<void> => {
-      for (const { admin } of [from, to]) await admin.createBucket(bucket, { changesSeconds: '1h' })
+      await from.admin.createBucket(bucket, { changesSeconds: '1h' })
+      await to.admin.createBucket(bucket, { standby: true })
       await from.app.bucket(bucket).set('k', 1)
       const sides = ['--from', from.cluster.urls[0], '--to', to.cluster.urls[0], '--from-token', writeToken]
       const ran = await runCli(['mirror', ...sides, '--to-token', token, '--bucket', bucket, '--once', ...more])

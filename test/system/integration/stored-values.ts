@@ -64,3 +64,16 @@ export async function send(
 export async function configure(origin: string, bucket: string, settings: object): Promise<void> {
   await send('PUT', `${origin}/v1/buckets/${bucket}`, JSON.stringify(settings), { 'content-type': 'application/json' })
 }
+
+/** Writes a key of a standby, as a mirror does. `query` begins with a question mark. */
+export async function putAsMirror(
+  origin: string,
+  bucket: string,
+  key: string,
+  text: string,
+  query = '',
+): Promise<void> {
+  const { headers } = await fetch(`${origin}/v1/buckets/${encodeURIComponent(bucket)}`, { method: 'HEAD' })
+  const epoch = headers.get('quorate-standby-epoch') ?? ''
+  await send('PUT', keyUrl(origin, bucket, key) + query, text, { 'quorate-mirror': epoch })
+}

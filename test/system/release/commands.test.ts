@@ -54,7 +54,8 @@ test('the commands of each release work against a node of the other', { timeout:
     [newer, older],
     [older, newer],
   ] as const) {
-    await home.configure('mirrored', { conflict: 'atomic' })
+    // The release has no standbys.
+    await home.configure('mirrored', { conflict: 'atomic', ...(home === newer && { standby: true }) })
     const variables: Readonly<Record<string, string>> = {
       $HOME: home.node(0).url,
       $THERE: there.node(0).url,

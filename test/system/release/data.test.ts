@@ -15,7 +15,7 @@ import {
   storageStats,
 } from '../../../scripts/release/fixture.ts'
 import { type ChangeFixture, DEAD, NEWCOMER, pathsIn } from '../../../scripts/release/change-fixtures.ts'
-import { follow, mirrorOnce } from '../../../scripts/release/follower-samples.ts'
+import { follow, FOLLOWED, mirrorOnce } from '../../../scripts/release/follower-samples.ts'
 import { LOCKED } from '../../../scripts/release/lock-samples.ts'
 import { INTACT_PATH, type LossFixture, LOST_PATH } from '../../../scripts/release/loss-fixture.ts'
 import type { PlacementFixture } from '../../../scripts/release/placement-fixture.ts'
@@ -183,6 +183,8 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (name, fi
       test('a mirror continues from the state in its standby', async () => {
         await using standby = await unpack({ ...fixture, nodes: 1 }, archive.replace(/tar\.gz$/, 'standby.$&'), HOUR_MS)
         await standby.startNodes(standby.nodes)
+        // The upgrade step for a target of release 0.11.0 or earlier.
+        await standby.configure(FOLLOWED, { standby: true })
         const { status, stdout } = await mirrorOnce(cluster, standby, { NODE_OPTIONS: clockFlag(fixture, HOUR_MS) })
         expect(status, stdout).toBe(0)
         expect(JSON.parse(stdout)).toMatchObject({ written: 2, deleted: 1, unchanged: 0 })

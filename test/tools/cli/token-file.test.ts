@@ -83,7 +83,7 @@ test('a node ignores the variable', async () => {
 test('a watch and a mirror go on with the new token in the file', async () => {
   const { admin, accept, port } = await serve()
   await admin.createBucket('old', { changesSeconds: 3600 })
-  await admin.createBucket('new', {})
+  await admin.createBucket('new', { standby: true })
   accept(['admin', 'token-0'])
   const env = { QUORATE_URL: `127.0.0.1:${port}`, QUORATE_TOKEN_FILE: tokenFile('token-0') }
   const watch = runCli(['watch', 'old', '--limit', '3'], { env })

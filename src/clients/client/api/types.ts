@@ -500,6 +500,8 @@ export interface BucketSettings {
   readonly ordered?: boolean
   /** How long a consumer of the change feed may be away. A node leaves it out while it is 0, which means no feed. */
   readonly changesSeconds?: number
+  /** Whether only a mirror may write, so that other writes fail with `standby`. A node leaves it out while it is false. */
+  readonly standby?: boolean
 }
 
 export interface BucketChanges extends Partial<

@@ -11,6 +11,7 @@ import {
   decodeBucketTable,
   encodeBucketTable,
   isReserved,
+  standbyChangesOf,
   withoutEdits,
   withoutStorageSettings,
 } from '../../../core/membership/bucket-entries.ts'
@@ -19,6 +20,7 @@ import { mergeEntries } from '../../../core/membership/bucket-merge.ts'
 import { type BucketSettings, fixedSettingChanged } from '../../../core/membership/bucket-settings.ts'
 import { NOT_FINALIZED, type SettingsInForce } from '../../../core/membership/cluster-view.ts'
 import { EncodedBucketTable } from '../../../core/membership/encoded-bucket-table.ts'
+import { standbyEpochOf } from '../../../core/membership/standby.ts'
 import type { Storage } from '../../storage/storage.ts'
 import { TABLE } from './bucket-messages.ts'
 
@@ -187,6 +189,11 @@ export class BucketCatalog {
     return this.#table.get(bucket)?.generation ?? 0
   }
 
+  standbyEpochOf(bucket: string): number {
+    const entry = this.entryOf(bucket)
+    return standbyEpochOf(entry.generation, standbyChangesOf(entry))
+  }
+
   /** Whether this node has records or hints of the bucket's current generation. */
   holdsKeys(bucket: string): boolean {
     const stored = storedNameOf(bucket, this.generationOf(bucket))
@@ -203,6 +210,7 @@ export class BucketCatalog {
       settings: entry.settings,
       version: generation === entry.generation ? versionOf(bucket, entry) : NOT_FINALIZED,
       isDeleted: generation < entry.generation,
+      standbyEpoch: this.standbyEpochOf(bucket),
     }
     if (this.#resolved.size < RESOLVED_MAX) this.#resolved.set(stored, resolved)
     return resolved

@@ -30,6 +30,8 @@ export interface OutgoingWrite {
    */
   readonly mergedAway?: DotSet
   readonly relaxesLimits?: boolean | undefined
+  /** See `KeyPlan.standbyEpoch`. */
+  readonly standbyEpoch?: number
   /** See `WriteRequest.turn`. */
   readonly turn?: number | undefined
   /** The client wants no context, so this node's own replica need not compute one. */

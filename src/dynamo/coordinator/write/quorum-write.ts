@@ -225,11 +225,22 @@ class QuorumWrite implements RoundOwner {
   }
 }
 
-function outgoingOf({ name, settings, options }: KeyPlan, attempt: WriteAttempt): OutgoingWrite {
+function outgoingOf({ name, settings, standbyEpoch, options }: KeyPlan, attempt: WriteAttempt): OutgoingWrite {
   const { keyState, intent, predecessor } = attempt
   const { trace = null, relaxesLimits, ignoresContext = false } = options
   const durable = settings.durability === 'durable'
-  return { name, keyState, intent, durable, trace, relaxesLimits, ignoresContext, predecessor, encoded: undefined }
+  return {
+    name,
+    keyState,
+    intent,
+    durable,
+    standbyEpoch,
+    trace,
+    relaxesLimits,
+    ignoresContext,
+    predecessor,
+    encoded: undefined,
+  }
 }
 
 /**

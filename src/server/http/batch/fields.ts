@@ -97,6 +97,7 @@ export function readKeyRequest(fields: Fields, { request, handedDown }: Defaults
     deadlineMs: request.deadlineMs,
     trace: request.trace,
     relaxesLimits: request.relaxesLimits,
+    mirrorEpoch: request.mirrorEpoch,
     context: optionalToken('context', fields['context']) ?? request.context,
   }
   const values: Record<string, unknown> = parsed

@@ -108,6 +108,7 @@ const ALL = {
   'Quorate-Generation': count(
     '0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent.',
   ),
+  'Quorate-Standby-Epoch': count('Rises whenever the setting `standby` or Quorate-Generation changes.'),
   'Quorate-Narrows': flag('Present if all members accept the contexts that the Node client gives to combined calls.'),
   'Quorate-Fences': count('Present if all members take Quorate-Fence: the node’s time, in milliseconds since 1970.'),
   'Quorate-Hedges': flag('Present if all members take Quorate-Hedge-Generation.'),

@@ -76,6 +76,7 @@ export function readCommonOptions({ principal, raw, query }: OptionSource, bucke
     deadlineMs: readOption(OPTIONS.deadline, headers),
     trace: readTrace(headers),
     relaxesLimits: readOption(OPTIONS.relaxLimits, headers, query) ?? false,
+    mirrorEpoch: readOption(OPTIONS.mirror, headers),
     context: readOption(OPTIONS.context, headers),
   }
   for (const [name, option] of HANDED_DOWN) {

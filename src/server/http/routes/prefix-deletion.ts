@@ -8,7 +8,7 @@ import { deletePrefixPage, type PrefixDeletionDeps, type PrefixFailure } from '.
 import { noteForAudit } from '../audit.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { type Sent, withFixedQuorum } from '../errors/missed-quorums.ts'
-import { problemOfFailure, problemOfListing, refusalOfRejected } from '../errors/failures.ts'
+import { problemOfFailure, problemOfListing, refusalOfRejected, STANDBY } from '../errors/failures.ts'
 import { callerOf } from '../connections/incoming-request.ts'
 import { jsonRoutes } from './json-routes.ts'
 import { OPTIONS, schemasOf } from '../options.ts'
@@ -63,6 +63,7 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
       'no-such-bucket',
       'context-too-large',
       'wrong-bucket-mode',
+      'standby',
       'key-too-long',
       'value-lost',
       'quorum-not-met',
@@ -127,6 +128,8 @@ function problemOf(failure: PrefixFailure, bucket: string, sent: Sent): Problem 
         detail:
           'the cursor is altered, or does not come from a delete with the same bucket, prefix and dryRun; send it unchanged with those, or start again without a cursor',
       }
+    case 'standby':
+      return STANDBY
     case 'keys-lost':
       return {
         code: 'value-lost',

@@ -8,7 +8,7 @@
 
 import { type BatchPace, DeleteBatches } from '../../service/key-pages.ts'
 import { runOperations } from '../execution.ts'
-import { errorOfRejected, PartlyApplied } from '../failures.ts'
+import { errorOfRejected, PartlyApplied, STANDBY } from '../failures.ts'
 import { GROUP_KEYS_MAX, WINDOW_OPERATIONS } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply } from '../reply.ts'
@@ -37,6 +37,7 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
       client: target.caller.address,
     })
   if (rejection !== null) throw errorOfRejected(rejection)
+  if (used.some((bucket) => databases.isStandby(bucket))) throw STANDBY
   let hasDeleted = false
   let deleted = 0
   note.deleted = deleted

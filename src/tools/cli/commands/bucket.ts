@@ -6,7 +6,7 @@ import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson, failure } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { BODY, type ShownSettings } from '../../command/bodies.ts'
-import { quote } from '../../command/text.ts'
+import { escapeText, quote } from '../../command/text.ts'
 import {
   placeOfValues,
   PRESETS,
@@ -38,6 +38,7 @@ const APPLY_HELP = `
 --apply takes the output of "quorate bucket --json", or names with settings:
   {"prefs": {"mode": "lww", "ttl": "30d"}, "pages": {"preset": "cache"}}
 It checks the whole file first, changes only what differs, and deletes nothing.
+It ignores standby, which only "quorate bucket <bucket> standby=…" changes.
 With --json, each of "buckets" has a "name", its "changes", and the "action"
 create, change or keep.`
 
@@ -138,6 +139,18 @@ async function configureBucket(node: NodeClient, io: CommandIo, bucket: string, 
   const settings = await node.askJson('PUT', bucketPath(bucket), BODY.settings, { json: changes })
   await showSettings(node, io, settings)
   await warnAboutBucket(node, io, bucket, settings.n)
+  if ('standby' in changes) await warnOfAbsentMembers(node, io)
+}
+
+/** A failover cannot wait for members, but the operator must know which of them may still accept the wrong writer. */
+async function warnOfAbsentMembers(node: NodeClient, io: CommandIo): Promise<void> {
+  const cluster = await node.lookUp('/v1/cluster', BODY.cluster)
+  const absent = cluster?.members.filter(({ reachableFrom }) => reachableFrom !== 'here').map(({ name }) => name) ?? []
+  if (absent.length > 0)
+    warn(
+      io,
+      `these members are absent, and keep the earlier value of standby until they are back: ${escapeText(absent.join(', '))}`,
+    )
 }
 
 async function dropKeys(

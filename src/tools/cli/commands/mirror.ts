@@ -11,15 +11,17 @@ const HELP_AFTER = `
   quorate mirror --from main --to standby --bucket carts   keep a standby cluster
   quorate mirror --bucket carts --into carts-3             move to a bucket with other settings
 
-To finish a move, stop the writers and the mirror, run it again with --once, and switch the
-applications. For a Redis database, restart the nodes with --resp-databases 0=NEW.`
+The target must be a standby, which only a mirror may write. One that the mirror creates is.
+To fail over or finish a move, stop the writers and the mirror, run it again with --once, give
+the target standby=false, and switch the applications. To switch a Redis database to another
+bucket, restart the nodes with --resp-databases 0=NEW.`
 
 export function register(command: Command, io: CommandIo): void {
   command
     .option('--from <addresses>', 'nodes of the source cluster, separated by commas')
     .option('--to <addresses>', 'nodes of the target cluster (default with --into: the source cluster)')
     .requiredOption('--bucket <bucket>', 'a siblings, lww or atomic bucket with the setting changesSeconds')
-    .option('--into <bucket>', 'the target bucket, which must be configured, and empty on the first run')
+    .option('--into <bucket>', 'the target bucket, which must have standby=true, and be empty on the first run')
     .option('--shard <index/count>', SHARD_HELP, shard)
     .option('--once', 'exit when the target has caught up; the status is 1 if it may still differ')
     .option('--prune', 'also delete the keys that only the target has')

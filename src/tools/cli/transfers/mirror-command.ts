@@ -26,7 +26,7 @@ interface MirrorFlags extends SideFlags {
 }
 
 const HOW_TO_SWITCH =
-  'when the mirror is no longer behind: stop the writers, stop the mirror, run it again with --once, and then switch the applications to the new bucket. A mirror that is left running can delete their new values as the old ones expire'
+  'when the mirror is no longer behind: stop the writers, stop the mirror, run it again with --once, give the new bucket standby=false, and then switch the applications to it'
 const REPORT_MS = 500
 /** After a signal, the page in progress has this long to reach the target. */
 const STOP_MS = 5000

@@ -7,7 +7,15 @@ import { CommandError } from '../../command/exit-status.ts'
 import { BODY } from '../../command/bodies.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { holdsKeys } from '../bucket-reader.ts'
-import { type Bucket, type BucketEntry, bucketOf, lookUpBucket, type Settings } from '../buckets.ts'
+import {
+  type Bucket,
+  type BucketEntry,
+  bucketOf,
+  isStandby,
+  lookUpBucket,
+  type Settings,
+  withoutStandby,
+} from '../buckets.ts'
 import type { Connection } from '../connection.ts'
 import { lookUpTarget, policyFor } from '../new-bucket.ts'
 import { changesBetween, isFixed, type SettingChange, textOf } from '../setting-changes.ts'
@@ -37,10 +45,15 @@ export async function planTargets(run: Run, sources: readonly BucketEntry[]): Pr
   const unknownModes = new Set(listing.unknownModes)
   const targets: Target[] = []
   const conflicts: string[] = []
-  for (const source of sources) {
+  for (const saved of sources) {
+    const source = { ...saved, settings: withoutStandby(saved.settings) }
     const name = options.into ?? source.name
     if (unknownModes.has(name)) requireOwnSettings(name, options)
     const current = await (options.keepSettings ? lookUpTarget : lookUpBucket)(connection, name)
+    if (isStandby(current))
+      throw new CommandError(
+        `nothing was restored, because the bucket ${quote(name)} is a standby, which only a mirror may write; restore into the mirror's source, or first run: quorate bucket ${shellWord(name)} standby=false`,
+      )
     const decision: Decision = unknownModes.has(name)
       ? { type: 'configure', change: source.settings, isNew: true }
       : await decide(run, source, current, configured.has(name))
