@@ -28,7 +28,12 @@ export function parseJson(content: string): JsonOutcome {
     // `JSON.parse` gives no position for an unexpected token. Only a faulty file waits for this parser to load.
     const { parse } = createRequire(import.meta.url)('jsonc-parser') as typeof Jsonc
     const errors: Jsonc.ParseError[] = []
-    parse(text, errors, { disallowComments: true })
+    try {
+      parse(text, errors, { disallowComments: true })
+    } catch (error) {
+      // The parser is recursive. If deep nesting exhausts the stack before any error, the end of the text is reported.
+      if (!(error instanceof RangeError)) throw error
+    }
     const lines = text.slice(0, errors[0]?.offset).split(/\r\n?|\n/)
     return { type: 'syntax-error', line: lines.length, column: (lines.at(-1) ?? '').length + 1 }
   }

@@ -3,15 +3,16 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { servedNode } from '../transfer/served-node.ts'
 import { type Ran, runCli, saying } from './fake-node.ts'
 
 async function commands() {
-  const { url } = await servedNode()
+  const { url, node } = await servedNode()
   const cli = (words: string, stdin = ''): Promise<Ran> =>
     runCli(words.split(' '), { env: { QUORATE_URL: url }, stdin })
   return {
+    node,
     cli,
     apply: (file: object | string, flags = ''): Promise<Ran> =>
       cli(`bucket --apply -${flags}`, typeof file === 'string' ? file : JSON.stringify(file)),
@@ -53,6 +54,44 @@ test('a listing sets up another cluster, and undoes later changes of the setting
   await target.cli('bucket buckets ordered=true localCacheMs=5')
   expect((await target.apply(saved)).stdout).toMatch(/^changed "buckets": [^\n]*\n$/)
   expect(await target.listing()).toBe(saved)
+})
+
+test('an entry of the list that is not from a listing changes only what it names', async () => {
+  const { apply } = await commands()
+  await apply({ carts: { ttl: '1h', ordered: true, changesSeconds: 60 } })
+  const { stdout } = await apply({ buckets: [{ name: 'carts', settings: { r: 1 } }] })
+  expect(stdout).toBe('changed "carts": r from quorum to 1\n')
+})
+
+test('a file neither promotes a standby nor makes one', async () => {
+  const { cli, apply, listing } = await commands()
+  await cli('bucket carts n=3')
+  const before = await listing()
+  await cli('bucket carts standby=true')
+  const asStandby = await listing()
+  for (const file of [before, { carts: { standby: false } }])
+    expect(await apply(file)).toMatchObject({ status: 0, stdout: '' })
+  expect(await listing()).toBe(asStandby)
+  await cli('bucket carts --delete --yes')
+  await apply(asStandby)
+  expect(await listing()).toBe(before)
+})
+
+test('a bucket that another run creates meanwhile is not taken for one that holds keys', async () => {
+  const { node, apply } = await commands()
+  const listAll = node.listAllBuckets.bind(node)
+  vi.spyOn(node, 'listAllBuckets').mockImplementationOnce(async () => {
+    await node.putBucket('carts', { conflict: 'lww' })
+    return listAll()
+  })
+  expect(await apply({ carts: { mode: 'lww' } })).toMatchObject({ status: 0, stdout: '' })
+})
+
+test('a deeply nested file is a usage error, whether or not it is valid JSON', async () => {
+  const { apply } = await commands()
+  const opened = '{"a":['.repeat(20_000)
+  for (const file of [opened, opened + ']}'.repeat(20_000)])
+    expect(await apply(file)).toMatchObject({ status: 2, stderr: saying('levels deep') })
 })
 
 test('a fault anywhere in the file fails before the first bucket is created', async () => {

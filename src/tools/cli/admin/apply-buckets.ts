@@ -16,13 +16,14 @@ import { changesBetween, describeChanges, isFixed, type SettingChange, textOf } 
 import type { NodeClient } from '../connection/node-client.ts'
 import { type CommandIo, print, printJson, printStatus } from '../terminal/command-io.ts'
 import type { WantedBucket } from './bucket-file.ts'
-import { nameOf } from './members.ts'
 import { warnAboutBucket } from './replica-shortage.ts'
 
 interface Step {
   readonly name: string
   /** `create` gives a bucket its first settings of its own. */
   readonly action: 'create' | 'change' | 'keep'
+  /** Whether the listing had the bucket, because it is configured or holds keys. */
+  readonly exists: boolean
   readonly changes: readonly SettingChange[]
   /** All settings after the step. */
   readonly settings: BucketSettings
@@ -34,8 +35,11 @@ export async function applyBuckets(
   wanted: readonly WantedBucket[],
   dryRun: boolean,
 ): Promise<void> {
-  const steps = await plan(node, wanted)
-  await refuseFixedChanges(node, steps)
+  let steps = await plan(node, wanted, '/v1/buckets')
+  // Only the slower listing has the buckets that hold keys without settings. Another run may have created a bucket since
+  // the first listing, so the whole plan is made again.
+  if (steps.some(({ changes }) => changes.some(isFixed))) steps = await plan(node, wanted, '/v1/buckets?all=true')
+  refuseFixedChanges(steps)
   refuseContradictions(steps)
   const due = steps.filter(({ action }) => action !== 'keep')
   for (const step of due) {
@@ -48,29 +52,28 @@ export async function applyBuckets(
   else printStatus(io, `${due.length} of ${counted(steps.length, 'bucket')} differed from the file`)
 }
 
-async function plan(node: NodeClient, wanted: readonly WantedBucket[]): Promise<Step[]> {
-  const listing = await node.askJson('GET', '/v1/buckets', BODY.buckets)
-  const configured = new Map(listing.buckets.map((bucket) => [bucket.name, bucket.settings]))
+async function plan(node: NodeClient, wanted: readonly WantedBucket[], listingPath: string): Promise<Step[]> {
+  const listing = await node.askJson('GET', listingPath, BODY.buckets)
+  const byName = new Map(listing.buckets.map((bucket) => [bucket.name, bucket]))
   const steps: Step[] = []
   for (const bucket of wanted) {
     const { name } = bucket
-    const own = configured.get(name)
-    const before = withDefaults(own ?? (await node.askJson('GET', bucketPath(name), BODY.settings)))
+    const listed = byName.get(name)
+    const isConfigured = listed !== undefined && listed.configured !== false
+    const before = withDefaults(listed?.settings ?? (await node.askJson('GET', bucketPath(name), BODY.settings)))
     const settings = { ...before, ...bucket.settings }
     const changes = changesBetween(before, settings)
-    const isKept = changes.length === 0 && (own !== undefined || !bucket.configured)
-    steps.push({ name, action: isKept ? 'keep' : own === undefined ? 'create' : 'change', changes, settings })
+    const isKept = changes.length === 0 && (isConfigured || !bucket.configured)
+    const action = isKept ? 'keep' : isConfigured ? 'change' : 'create'
+    steps.push({ name, action, exists: listed !== undefined, changes, settings })
   }
   return steps
 }
 
 /** A setting is fixed once its bucket is configured or holds keys. */
-async function refuseFixedChanges(node: NodeClient, steps: readonly Step[]): Promise<void> {
-  const suspects = steps.filter(({ changes }) => changes.some(isFixed))
-  if (suspects.length === 0) return
-  const existing = (await node.askJson('GET', '/v1/buckets?all=true', BODY.buckets)).buckets.map(nameOf)
-  const conflicts = suspects
-    .filter(({ name }) => existing.includes(name))
+function refuseFixedChanges(steps: readonly Step[]): void {
+  const conflicts = steps
+    .filter(({ exists, changes }) => exists && changes.some(isFixed))
     .map((step) => {
       const each = step.changes
         .filter(isFixed)

@@ -39,6 +39,9 @@ const ENTRY_FIELDS = ['name', 'configured', 'settings']
 const OMITTED_IN_LISTINGS: Partial<BucketSettings> = Object.fromEntries(
   settingsWhere(({ group }) => group !== 'basic').map((name) => [name, SETTINGS[name].default]),
 )
+const ALWAYS_IN_LISTINGS = settingsWhere(({ group }) => group === 'basic')
+/** Far more than either form has. The parsers are recursive, so a deeper file could exhaust the stack. */
+const DEPTH_MAX = 32
 
 /** `path` is `-` for standard input. Throws a UsageError that names the first fault. */
 export async function readBucketFile(path: string, io: CommandIo): Promise<WantedBucket[]> {
@@ -66,11 +69,22 @@ function documentOf(bytes: Uint8Array): unknown {
   }
   if (text.trim() === '') throw new UsageError('it is empty')
   if (text.includes('\ufffd')) throw new UsageError('it is not valid UTF-8; save it in that encoding')
+  refuseDeepNesting(text)
   const json = parseJson(text)
   if (json.type === 'syntax-error')
     throw new UsageError(`it is not valid JSON (line ${json.line}, column ${json.column})`)
   refuseRepeatedNames(text)
   return json.value
+}
+
+function refuseDeepNesting(text: string): void {
+  const check = (_offset: number, _length: number, line: number, _column: number, pathOf: () => unknown[]): void => {
+    if (pathOf().length >= DEPTH_MAX)
+      throw new UsageError(
+        `it is nested more than ${DEPTH_MAX} levels deep in line ${line + 1}; it must be an object such as ${EXAMPLE}`,
+      )
+  }
+  visit(text, { onObjectBegin: check, onArrayBegin: check })
 }
 
 /** `JSON.parse` would silently keep the last of two properties with one name. */
@@ -109,7 +123,10 @@ function listedBucket(given: unknown, index: number): WantedBucket {
   const name = textAt(entry, 'name')
   if (name === null || [...entry.keys()].some((field) => !ENTRY_FIELDS.includes(field)))
     throw new UsageError(`entry ${index + 1} of "buckets" must have the form {"name": "carts", "settings": {…}}`)
-  const settings = { ...OMITTED_IN_LISTINGS, ...settingsOf(name, entry.get('settings')) }
+  const named = settingsOf(name, entry.get('settings'))
+  // Any other entry was written by hand, and changes only what it names.
+  const isFromListing = ALWAYS_IN_LISTINGS.every((setting) => setting in named)
+  const settings = isFromListing ? { ...OMITTED_IN_LISTINGS, ...named } : named
   return { name, settings, configured: entry.get('configured') !== false }
 }
 
