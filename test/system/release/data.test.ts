@@ -39,7 +39,14 @@ const EVERY_PRIMARY = { 'quorate-r': 'all', 'quorate-sloppy': '?0', 'quorate-tim
  */
 const MAY_MISS = /^\/v1\/kv\/(cache\/hinted%2Ftouched|crowded)/
 
-const recordings = releases().flatMap(({ version, commit }) =>
+/**
+ * Beside the latest release, CI opens the first recording of each format: disk format 5, backup format 1 and disk
+ * format 6. The release check opens all.
+ */
+const FIRST_OF_A_FORMAT = new Set(['single of 0.1.0', 'single of 0.2.0', 'cluster of 0.3.0'])
+const sampled = IS_RELEASE ? releases() : [releaseOf()]
+
+const allRecordings = releases().flatMap(({ version, commit }) =>
   FIXTURE_KINDS.map(({ name }) => {
     const [fixture, archive] = fixtureOf<Fixture>(commit, name)
     return [
@@ -51,6 +58,7 @@ const recordings = releases().flatMap(({ version, commit }) =>
 )
 
 const isLatest = (name: string): boolean => name.endsWith(` ${releaseOf().version}`)
+const recordings = allRecordings.filter(([name]) => IS_RELEASE || isLatest(name) || FIRST_OF_A_FORMAT.has(name))
 const isIn = (path: string, ...buckets: string[]): boolean => buckets.includes(path.split('/')[3] ?? '')
 /** These keys take no PUT. */
 const isDataType = (path: string): boolean => isIn(path, 'counter', 'set', 'map')
@@ -60,6 +68,9 @@ function clockFlag(fixture: Recording, ageMs: number): string {
   const shiftClock = `const now = Date.now; Date.now = () => now() + ${fixture.recordedAtMs + ageMs - Date.now()}`
   return `--import=data:text/javascript,${encodeURIComponent(shiftClock)}`
 }
+
+/** Adds the flag to the options that start a command from its bundle. */
+const envWith = (flag: string) => ({ NODE_OPTIONS: `${process.env['NODE_OPTIONS'] ?? ''} ${flag}` })
 
 /** Unpacks the directories for nodes on free ports. No node is started yet. */
 async function unpack(fixture: Recording, archive: string, ageMs: number): Promise<Cluster> {
@@ -314,7 +325,7 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (name, fi
   // 0.2.0 wrote the first backups.
   if (fixture.retries && fixture.nodes === 1 && (IS_RELEASE || name.endsWith(' 0.2.0')))
     test('its backup is the base of a differential one', async () => {
-      const env = { NODE_OPTIONS: clockFlag(fixture, HOUR_MS), QUORATE_URL: cluster.node(0).url }
+      const env = { ...envWith(clockFlag(fixture, HOUR_MS)), QUORATE_URL: cluster.node(0).url }
       const files = [join(cluster.folder, 'differential'), '--base', archive.replace(/tar\.gz$/, 'backup'), '--json']
       const saved = await runCommand(MAIN, ['backup', ...files], env)
       expect(saved.status, saved.stdout).toBe(0)
@@ -344,7 +355,7 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (name, fi
     })
 
   // This test changes the members, so it comes last.
-  if (fixture.cancelledReplacement && hasSlowCases)
+  if (fixture.cancelledReplacement && IS_RELEASE)
     test('its cancelled replacement stays cancelled when the awaited node joins, and a new one counts', async () => {
       const { member, with: awaited } = fixture.cancelledReplacement!
       const pending = async () =>
@@ -366,8 +377,12 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (name, fi
     })
 })
 
-// Only the latest release's hints age in a cluster. In the release check, every release's files age on a single node.
-test.each(recordings.filter(([name, { nodes }]) => isLatest(name) || (IS_RELEASE && nodes === 1)))(
+// CI ages the latest release's single node. The release check ages every single node, and the latest release's cluster.
+const aged = recordings.filter(([name, { nodes }]) =>
+  IS_RELEASE ? isLatest(name) || nodes === 1 : isLatest(name) && nodes === 1,
+)
+
+test.each(aged)(
   '%s has lost only expired values after twenty years',
   { timeout: 2 * WITHIN_MS },
   async (_name, fixture, archive) => {
@@ -387,11 +402,6 @@ test.each(recordings.filter(([name, { nodes }]) => isLatest(name) || (IS_RELEASE
       expect((await cluster.http.call(url, 'GET', path, { headers: EVERY_PRIMARY })).body.toString(), path).toBe('new')
     }
   },
-)
-
-/** In CI, the first and the latest release, and 0.2.0, which has bucket generations without revision floors. */
-const sampled = releases().filter(
-  ({ version }) => IS_RELEASE || ['0.1.0', '0.2.0', releaseOf().version].includes(version),
 )
 
 function fixtureOf<T extends Recording>(commit: string, name: string): readonly [fixture: T, archive: string] {
@@ -532,7 +542,7 @@ test.each(backups)(
     await using cluster = await Cluster.start({ nodes: 1, args: fixture.args, runtimeFlags: () => [flag] })
     const { url } = cluster.node(0)
     const args = ['restore', ...files, '--url', url, '--json']
-    const { status, stdout } = await runCommand(MAIN, args, { NODE_OPTIONS: flag })
+    const { status, stdout } = await runCommand(MAIN, args, envWith(flag))
     expect(status, stdout).toBe(0)
     expect(await cluster.json(cluster.node(0), '/v1/buckets')).toMatchObject(fixture.buckets as object)
     for (const { path, content } of fixture.keys) {
@@ -553,14 +563,14 @@ test.each(restored.filter(([, { snapshotBackup }]) => snapshotBackup))(
     const file = archive.replace(/tar\.gz$/, 'snapshot.backup')
     const { keys, snapshotAt } = fixture.snapshotBackup!
     const args = ['restore', file, '--url', cluster.node(0).url, '--json']
-    const { status, stdout } = await runCommand(MAIN, args, { NODE_OPTIONS: flag })
+    const { status, stdout } = await runCommand(MAIN, args, envWith(flag))
     expect(status, stdout).toBe(0)
     expect(JSON.parse(stdout)).toMatchObject({ stored: keys, snapshot: true, snapshotAt })
     await expectResolved(cluster, fixture)
   },
 )
 
-test.each(releases().filter(({ featureLevel }) => featureLevel >= 6))(
+test.each(sampled.filter(({ featureLevel }) => featureLevel >= 6))(
   'a loss that $version has left open is reported until it is restored and accepted',
   { timeout: 2 * WITHIN_MS },
   async ({ commit }) => {
@@ -574,7 +584,7 @@ test.each(releases().filter(({ featureLevel }) => featureLevel >= 6))(
     expect(await read(INTACT_PATH)).toBe(INTACT_PATH)
     expect(JSON.parse(await read(LOST_PATH))).toMatchObject({ status: 500, code: 'value-lost', absent: true })
 
-    const env = { NODE_OPTIONS: clockFlag(fixture, HOUR_MS), QUORATE_URL: node.url }
+    const env = { ...envWith(clockFlag(fixture, HOUR_MS)), QUORATE_URL: node.url }
     expect(await runCommand(MAIN, ['restore', join(recordingOf(commit), 'loss.backup')], env)).toMatchObject({
       status: 0,
     })
@@ -584,7 +594,7 @@ test.each(releases().filter(({ featureLevel }) => featureLevel >= 6))(
   },
 )
 
-test.each(releases().filter(({ featureLevel }) => featureLevel >= 9))(
+test.each(sampled.filter(({ featureLevel }) => featureLevel >= 9))(
   'a cluster that has grown under $version keeps its placement and its order of primaries',
   { timeout: 2 * WITHIN_MS },
   async ({ commit }) => {

@@ -4,15 +4,16 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { Fixture } from '../../../scripts/release/fixture.ts'
-import { recordingOf, releases } from '../../../scripts/release/releases.ts'
+import { recordingOf, releaseOf, releases } from '../../../scripts/release/releases.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { readBackup } from '../../tools/transfer/backups.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 import { keyUrl, send } from '../integration/stored-values.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
-// Release 0.1.0 has no backups.
-test.each(releases().slice(1))(
+// Release 0.1.0 has no backups. CI takes the first that has them, and the latest.
+test.each(IS_RELEASE ? releases().slice(1) : [releaseOf('0.2.0'), releaseOf()])(
   'the backup of $version is restored in part and exactly',
   { timeout: 180_000 },
   async ({ commit, featureLevel }) => {
