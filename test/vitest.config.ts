@@ -20,7 +20,7 @@ import {
 testSeed()
 
 const root = resolve(import.meta.dirname, '..')
-const quick = globSync(QUICK_SUITES, { cwd: root, exclude: SLOW_SUITES })
+const quick = globSync(QUICK_SUITES, { cwd: root, exclude: [...SLOW_SUITES, ...RELEASE_SUITES] })
 const release = globSync(RELEASE_SUITES, { cwd: root })
 const quiet = globSync(QUIET_SUITES, { cwd: root })
 const long = globSync('test/**/*.test.ts', { cwd: root, exclude: [...quick, ...release, ...quiet] })

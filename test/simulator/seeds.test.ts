@@ -42,7 +42,7 @@ test(
   'ordinary seeds have everyday faults, violate nothing, and mostly judge their failed operations',
   LIMIT,
   async () => {
-    const results = await passing('ordinary', IS_RELEASE ? 24 : 3, 200, [EVERYDAY_SEED])
+    const results = await passing('ordinary', IS_RELEASE ? 24 : 1, 200, [EVERYDAY_SEED])
     const onThreeNodes = results
       .filter(({ seed }) => planOf(seed).nodes === 3)
       .flatMap(({ faults }) => Object.keys(faults))
@@ -60,56 +60,73 @@ test('seeds of counters, sets and maps match the ledger', LIMIT, async () => {
     expect(verdicts['G20 ledger: judged']).toBeGreaterThan(0)
 })
 
-test('buckets are created, cleared and deleted with members absent', LIMIT, async () => {
-  const kinds = (await passing('buckets', 12, 1)).flatMap(({ operations }) => Object.keys(operations))
-  for (const kind of ['putBucket ok', 'clearBucket deleted', 'deleteBucket deleted'])
-    expect(kinds).toContain(`${kind} with members absent`)
+// The release check runs enough seeds of these workloads to meet each of their rare cases.
+test.for([
+  ['buckets', 1],
+  ['operator', 1],
+  ['damage', 50],
+  ['atomic', 20],
+  ['transactions', 20],
+] as const)('the first seeds of the workload %s violate nothing', LIMIT, async ([workload, operationsMin]) => {
+  await passing(workload, 2, operationsMin)
 })
 
-test('a careless operator loses no strict write', LIMIT, async () => {
-  const results = await passing('operator', 38, 1)
-  const kinds = results.flatMap(({ operations, verdicts }) => Object.keys({ ...operations, ...verdicts }))
-  for (const kind of [
-    'remove ok',
-    'remove quorum-at-risk',
-    'cancel cancelled',
-    'create no-cover',
-    'lost-disk streaming',
-    'switch to the balanced order',
-  ])
-    expect(kinds).toContain(kind)
-  for (const judged of ['G4 old copies', 'G5 automatic removals', 'G24 writes'])
-    expect(kinds).toContain(`${judged}: judged`)
-})
+if (IS_RELEASE)
+  test('buckets are created, cleared and deleted with members absent', LIMIT, async () => {
+    const kinds = (await passing('buckets', 12, 1)).flatMap(({ operations }) => Object.keys(operations))
+    for (const kind of ['putBucket ok', 'clearBucket deleted', 'deleteBucket deleted'])
+      expect(kinds).toContain(`${kind} with members absent`)
+  })
 
-test('the loss of every copy of a key is never silent', LIMIT, async () => {
-  const kinds = (await passing('damage', 12, 50)).flatMap(({ operations }) => Object.keys(operations))
-  for (const copies of ['one replica', 'replicas'])
-    for (const type of ['found', 'value-lost']) expect(kinds).toContain(`get ${type} with ${copies} damaged`)
-})
+if (IS_RELEASE)
+  test('a careless operator loses no strict write', LIMIT, async () => {
+    const results = await passing('operator', 38, 1)
+    const kinds = results.flatMap(({ operations, verdicts }) => Object.keys({ ...operations, ...verdicts }))
+    for (const kind of [
+      'remove ok',
+      'remove quorum-at-risk',
+      'cancel cancelled',
+      'create no-cover',
+      'lost-disk streaming',
+      'switch to the balanced order',
+    ])
+      expect(kinds).toContain(kind)
+    for (const judged of ['G4 old copies', 'G5 automatic removals', 'G24 writes'])
+      expect(kinds).toContain(`${judged}: judged`)
+  })
 
-test('atomic seeds are linearizable', LIMIT, async () => {
-  const kinds = (await passing('atomic', IS_RELEASE ? 24 : 8, 20)).flatMap(({ operations }) => Object.keys(operations))
-  expect(kinds).toContainEqual(expect.stringContaining('of several keys: some fail'))
-  for (const kind of ['guarded steps executed', 'guarded program executed', 'program unknown'])
-    expect(kinds).toContain(`atomic ${kind}`)
-})
+if (IS_RELEASE)
+  test('the loss of every copy of a key is never silent', LIMIT, async () => {
+    const kinds = (await passing('damage', 12, 50)).flatMap(({ operations }) => Object.keys(operations))
+    for (const copies of ['one replica', 'replicas'])
+      for (const type of ['found', 'value-lost']) expect(kinds).toContain(`get ${type} with ${copies} damaged`)
+  })
 
-test(
-  'seeds with transactions are strictly serializable, and each of their snapshots is one instant',
-  LIMIT,
-  async () => {
-    const results = await passing('transactions', 4, 20)
-    const kinds = results.flatMap(({ operations, faults }) => Object.keys({ ...operations, ...faults }))
-    for (const kind of ['committed', 'aborted', 'unknown', 'program committed'])
-      expect(kinds).toContain(`atomic transaction ${kind}`)
-    for (const kind of ['atomic list page', 'atomic clearBucket deleted', 'late-command']) expect(kinds).toContain(kind)
-    for (const kind of ['staggered-holds', 'snapshot end ended']) expect(kinds).toContain(kind)
-    const withSeveral = results.filter(({ verdicts }) => (verdicts['G26 snapshots: judged'] ?? 0) >= 3)
-    expect(withSeveral.length).toBeGreaterThan(results.length / 2)
-    expect(results.some(({ verdicts }) => 'G14 unused snapshots: judged' in verdicts)).toBe(true)
-  },
-)
+if (IS_RELEASE)
+  test('atomic seeds are linearizable', LIMIT, async () => {
+    const kinds = (await passing('atomic', 24, 20)).flatMap(({ operations }) => Object.keys(operations))
+    expect(kinds).toContainEqual(expect.stringContaining('of several keys: some fail'))
+    for (const kind of ['guarded steps executed', 'guarded program executed', 'program unknown'])
+      expect(kinds).toContain(`atomic ${kind}`)
+  })
+
+if (IS_RELEASE)
+  test(
+    'seeds with transactions are strictly serializable, and each of their snapshots is one instant',
+    LIMIT,
+    async () => {
+      const results = await passing('transactions', 4, 20)
+      const kinds = results.flatMap(({ operations, faults }) => Object.keys({ ...operations, ...faults }))
+      for (const kind of ['committed', 'aborted', 'unknown', 'program committed'])
+        expect(kinds).toContain(`atomic transaction ${kind}`)
+      for (const kind of ['atomic list page', 'atomic clearBucket deleted', 'late-command'])
+        expect(kinds).toContain(kind)
+      for (const kind of ['staggered-holds', 'snapshot end ended']) expect(kinds).toContain(kind)
+      const withSeveral = results.filter(({ verdicts }) => (verdicts['G26 snapshots: judged'] ?? 0) >= 3)
+      expect(withSeveral.length).toBeGreaterThan(results.length / 2)
+      expect(results.some(({ verdicts }) => 'G14 unused snapshots: judged' in verdicts)).toBe(true)
+    },
+  )
 
 test('the combined hash depends on every history, but not on the process or the checkers', LIMIT, async () => {
   const one = await run({ seed: 7, workload: 'ordinary', isUnwatched: true })

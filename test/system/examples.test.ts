@@ -10,6 +10,7 @@ import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { WITHOUT_SETTINGS } from '../../scripts/harness/node-process.ts'
 import { until } from '../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
+import { IS_RELEASE } from '../suites.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 60_000 })
 
@@ -56,34 +57,37 @@ it('gives an address to one account, and overdraws no balance', async () => {
   expect(stdout).toMatch(/address, 1 succeeded\.\n.*100, 3 succeeded\.\nThe balances are 10 and 190\./)
 })
 
-it('keeps what was added to and removed from a cart on both sides of a partition', async () => {
-  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example', 'cart'], options)
-  expect(stdout.match(/\{.*\}/g)).toEqual([
-    '{ bread: 1, milk: 2 }',
-    '{ bread: 1, eggs: 12, tea: 1 }',
-    '{ bread: 1, eggs: 12, milk: 2 }',
-  ])
-})
+if (IS_RELEASE)
+  it('keeps what was added to and removed from a cart on both sides of a partition', async () => {
+    const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example', 'cart'], options)
+    expect(stdout.match(/\{.*\}/g)).toEqual([
+      '{ bread: 1, milk: 2 }',
+      '{ bread: 1, eggs: 12, tea: 1 }',
+      '{ bread: 1, eggs: 12, milk: 2 }',
+    ])
+  })
 
-it('brings each change of the configuration to three processes, also with a node down', async () => {
-  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example', 'live-config'], options)
-  expect(stdout.match(/(?<=log at: ).*/g)).toEqual(['warn, warn, warn', 'info, info, info', 'debug, debug, debug'])
-})
+if (IS_RELEASE)
+  it('brings each change of the configuration to three processes, also with a node down', async () => {
+    const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example', 'live-config'], options)
+    expect(stdout.match(/(?<=log at: ).*/g)).toEqual(['warn, warn, warn', 'info, info, info', 'debug, debug, debug'])
+  })
+
+if (IS_RELEASE)
+  it.for([
+    ['accounts', 'The balances are 10 and 190.'],
+    ['cart', '{ bread: 1, eggs: 12, milk: 2 }'],
+    ['live-config', 'debug, debug, debug'],
+  ])('runs the %s example twice on the shared cluster, with the same output', async ([example, result]) => {
+    const env = { ...options.env, QUORATE_URL: cluster.urls[0] }
+    const run = () => promisify(execFile)('npm', ['run', '-s', 'example', example], { ...options, env })
+    const first = await run()
+    expect(first.stdout).toContain(result)
+    expect(await run()).toEqual({ stdout: first.stdout, stderr: '' })
+  })
 
 it.for([
-  ['accounts', 'The balances are 10 and 190.'],
-  ['cart', '{ bread: 1, eggs: 12, milk: 2 }'],
-  ['live-config', 'debug, debug, debug'],
-])('runs the %s example twice on the shared cluster, with the same output', async ([example, result]) => {
-  const env = { ...options.env, QUORATE_URL: cluster.urls[0] }
-  const run = () => promisify(execFile)('npm', ['run', '-s', 'example', example], { ...options, env })
-  const first = await run()
-  expect(first.stdout).toContain(result)
-  expect(await run()).toEqual({ stdout: first.stdout, stderr: '' })
-})
-
-it.for([
-  ['a cluster that it starts itself', { QUORATE_URL: undefined }],
+  ...(IS_RELEASE ? [['a cluster that it starts itself', { QUORATE_URL: undefined }] as const] : []),
   ['the shared cluster', {}],
 ] as const)('logs in, counts visits and logs out, on %s', async ([, env]) => {
   const url = await serve('login', env)

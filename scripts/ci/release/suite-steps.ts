@@ -37,16 +37,16 @@ const GROUPS: readonly Group[] = [
     pattern: 'dynamo/storage/{every-disk-fault,crash-in-corruption}',
     inputs: VITEST,
   },
-  { name: 'engine', minutes: [6, 9], pattern: '{core,dynamo,extensions}/**/*', inputs: VITEST },
-  { name: 'scenarios', minutes: [3, 21], pattern: 'system/scenarios/**/*', inputs: VITEST },
-  { name: 'simulator', minutes: [16, 19], pattern: 'simulator/**/*', inputs: ALL_CODE },
+  { name: 'engine', minutes: [7, 9], pattern: '{core,dynamo,extensions}/**/*', inputs: VITEST },
+  { name: 'scenarios', minutes: [18, 21], pattern: 'system/scenarios/**/*', inputs: VITEST },
+  { name: 'simulator', minutes: [18, 19], pattern: 'simulator/**/*', inputs: ALL_CODE },
   { name: 'partitions', minutes: [12, 12], pattern: 'partitions/*', inputs: ALL_CODE },
   { name: 'releases', minutes: [20, 20], pattern: 'system/release/*', inputs: ALL_CODE },
   { name: 'package', minutes: [7, 7], pattern: 'system/integration/{package,production}', inputs: 'checkout' },
-  { name: 'system', minutes: [24, 36], pattern: 'system/**/*', inputs: ALL_CODE },
-  { name: 'server', minutes: [3, 10], pattern: '{server,support}/**/*', inputs: ALL_CODE },
-  { name: 'clients', minutes: [9, 18], pattern: '{clients,tools}/**/*', inputs: ALL_CODE },
-  { name: 'rest', minutes: [20, 30], pattern: '**/*', inputs: 'checkout' },
+  { name: 'system', minutes: [35, 41], pattern: 'system/**/*', inputs: ALL_CODE },
+  { name: 'server', minutes: [5, 10], pattern: '{server,support}/**/*', inputs: ALL_CODE },
+  { name: 'clients', minutes: [14, 18], pattern: '{clients,tools}/**/*', inputs: ALL_CODE },
+  { name: 'rest', minutes: [23, 30], pattern: '**/*', inputs: 'checkout' },
 ]
 
 export function suiteSteps({ tree, isWhole }: Planning): Step[] {

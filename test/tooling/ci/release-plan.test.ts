@@ -94,7 +94,7 @@ test('each mutant runs once', () => {
 })
 
 test('each scenario runs in its long form with the seed of the run, and may skip nothing', () => {
-  const commands = stepsOf('torture').map(({ command }) => command.slice(3).join(' '))
+  const commands = stepsOf('torture').map(({ command }) => command.slice(2).join(' '))
   expect(commands.sort()).toEqual([...SCENARIOS.keys()].map((name) => `${name} --seed 7 --bundle --no-skips`).sort())
 })
 

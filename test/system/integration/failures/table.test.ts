@@ -82,7 +82,7 @@ async function followRunbook(cluster: Cluster): Promise<void> {
   }
 }
 
-const COLUMNS = Object.entries(STATES).filter(([state]) => IS_RELEASE || state === 'Dead' || state === 'Cut off')
+const COLUMNS = Object.entries(STATES).filter(([state]) => IS_RELEASE || state === 'Dead')
 
 test.for(COLUMNS)('every cell of the column "%s" is true', async ([state, enter]) => {
   const args = ['--partitions', '8', ...SLOW_FAILURE_DETECTION]

@@ -11,6 +11,7 @@ import { OPTIONS } from '../../../../../src/server/http/options.ts'
 import { readLevel } from '../../../../../src/server/http/requests/request-headers.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, KEY, nodeOf, Scenario } from '../scenario.ts'
+import { IS_RELEASE } from '../../../../suites.ts'
 
 const TIMEOUT_MS = 4000
 const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('7') }
@@ -209,9 +210,14 @@ async function recover(s: Scenario, faults: ReadonlyMap<Host, Fault>): Promise<v
   await s.untilFull(...faults.keys())
 }
 
-describe.each(MODES)('%s', (_name, bucket, operations) => {
-  const cases = FAULTS.flatMap((faults) => (['a replica', 'another node'] as const).map((via) => ({ faults, via })))
-  test.for(cases.filter(({ faults, via }) => faults.length < 3 || via !== 'a replica'))(
+const CASES = FAULTS.flatMap((faults) =>
+  (['a replica', 'another node'] as const).map((via) => ({ faults, via })),
+).filter(({ faults, via }) => faults.length < 3 || via !== 'a replica')
+
+describe.each(MODES)('%s', (name, bucket, operations) => {
+  // CI deals the cases out among the modes, and the release check runs each in every mode.
+  const position = MODES.findIndex(([other]) => other === name)
+  test.for(CASES.filter((_, at) => IS_RELEASE || at % MODES.length === position))(
     'with replicas that are $faults, through $via',
     async ({ faults: kinds, via }) => {
       // The links to a frozen replica stay open for all of the requests.

@@ -3,8 +3,9 @@
 
 import { expect, test } from 'vitest'
 import { type Host, SimulatedCluster } from '../../../../../src/simulator/simulated-cluster.ts'
+import { IS_RELEASE } from '../../../../suites.ts'
 
-const SEEDS = Array.from({ length: 10 }, (_, seed) => seed)
+const SEEDS = Array.from({ length: IS_RELEASE ? 10 : 2 }, (_, seed) => seed)
 
 /** Restarts nodes that exit, as a supervisor would, until all serve. Returns the distinct member lists. */
 async function untilOne(cluster: SimulatedCluster): Promise<string[]> {

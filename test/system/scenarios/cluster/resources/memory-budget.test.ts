@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from '../atomic/atomic-helpers.ts'
 import { nodeOf, Scenario, type ScenarioOptions, stallsAt } from '../scenario.ts'
+import { IS_RELEASE } from '../../../../suites.ts'
 
 const BUDGET = 100_000
 const VALUE = 'v'.repeat(2000)
@@ -56,62 +57,63 @@ async function expectValues(scenario: Scenario, through: Host, keys: readonly st
   for (const key of keys) expect(await scenario.shows(through, r ? { r } : {}, key)).toEqual([VALUE])
 }
 
-describe.each(['membership change', 'rebuild'] as const)('a %s that does not fit', { timeout: 60_000 }, (work) => {
-  test.each([IN_MEMORY, { conflict: 'atomic' }] as const)('waits, and ends after deletes in %j', async (bucket) => {
-    const scenario = await begin(bucket)
-    const { r1, cluster } = scenario
-    const small = await fill(scenario, work)
-    await untilWarned(scenario, new RegExp(`${small.name} has no memory .* ${work} cannot finish`))
-    // Read repair must not bring the values either.
-    await expectValues(scenario, small, KEYS)
-    await cluster.time.runFor(10_000)
-    expectWithinBudget(small)
-    const { nodes } = await cluster.time.runToCompletion(nodeOf(r1).status.transfers())
-    const progress = nodes.find(({ node }) => node === small.name)!.progress!
-    expect(progress.open).toBeGreaterThan(0)
-    expect(progress.pace).toBeUndefined()
+if (IS_RELEASE)
+  describe.each(['membership change', 'rebuild'] as const)('a %s that does not fit', { timeout: 60_000 }, (work) => {
+    test.each([IN_MEMORY, { conflict: 'atomic' }] as const)('waits, and ends after deletes in %j', async (bucket) => {
+      const scenario = await begin(bucket)
+      const { r1, cluster } = scenario
+      const small = await fill(scenario, work)
+      await untilWarned(scenario, new RegExp(`${small.name} has no memory .* ${work} cannot finish`))
+      // Read repair must not bring the values either.
+      await expectValues(scenario, small, KEYS)
+      await cluster.time.runFor(10_000)
+      expectWithinBudget(small)
+      const { nodes } = await cluster.time.runToCompletion(nodeOf(r1).status.transfers())
+      const progress = nodes.find(({ node }) => node === small.name)!.progress!
+      expect(progress.open).toBeGreaterThan(0)
+      expect(progress.pace).toBeUndefined()
 
-    for (const key of KEYS.slice(20)) expect(await scenario.delete(r1, key)).toMatchObject({ type: 'deleted' })
-    await untilDone(scenario, small)
-    await expectValues(scenario, small, KEYS.slice(0, 20), 'all')
-  })
+      for (const key of KEYS.slice(20)) expect(await scenario.delete(r1, key)).toMatchObject({ type: 'deleted' })
+      await untilDone(scenario, small)
+      await expectValues(scenario, small, KEYS.slice(0, 20), 'all')
+    })
 
-  test('ends after a restart with a larger budget', async () => {
-    const scenario = await begin()
-    const small = await fill(scenario, work)
-    await untilWarned(scenario, /has no memory/)
-    await scenario.kill(small)
-    await startWith(scenario, small, 10 * BUDGET)
-    await untilDone(scenario, small)
-    const isHeld = (key: string) => nodeOf(small).status.place(BUCKET, key).preferenceList.includes(small.name)
-    expect(scenario.records(small)).toBe(KEYS.filter(isHeld).length)
-  })
+    test('ends after a restart with a larger budget', async () => {
+      const scenario = await begin()
+      const small = await fill(scenario, work)
+      await untilWarned(scenario, /has no memory/)
+      await scenario.kill(small)
+      await startWith(scenario, small, 10 * BUDGET)
+      await untilDone(scenario, small)
+      const isHeld = (key: string) => nodeOf(small).status.place(BUCKET, key).preferenceList.includes(small.name)
+      expect(scenario.records(small)).toBe(KEYS.filter(isHeld).length)
+    })
 
-  test('keeps waiting within the budget while clients write to a cache', async () => {
-    const scenario = await begin()
-    const { r1, cluster } = scenario
-    await cluster.time.runToCompletion(nodeOf(r1).putBucket('cache', { conflict: 'lww', eviction: true }))
-    const small = await fill(scenario, work)
-    await untilWarned(scenario, /has no memory/)
-    for (const key of KEYS.slice(0, 30)) {
-      await scenario.write(r1, VALUE, { bucket: 'cache' }, key)
-      await cluster.time.runFor(100)
-      expect(stallsAt(small)).toContain('has no memory')
-    }
-    expectWithinBudget(small)
-  })
+    test('keeps waiting within the budget while clients write to a cache', async () => {
+      const scenario = await begin()
+      const { r1, cluster } = scenario
+      await cluster.time.runToCompletion(nodeOf(r1).putBucket('cache', { conflict: 'lww', eviction: true }))
+      const small = await fill(scenario, work)
+      await untilWarned(scenario, /has no memory/)
+      for (const key of KEYS.slice(0, 30)) {
+        await scenario.write(r1, VALUE, { bucket: 'cache' }, key)
+        await cluster.time.runFor(100)
+        expect(stallsAt(small)).toContain('has no memory')
+      }
+      expectWithinBudget(small)
+    })
 
-  test.each([
-    { conflict: 'lww', eviction: true },
-    { conflict: 'lww', values: 'auto' },
-    { conflict: 'siblings', values: 'disk' },
-  ] as const)('ends by itself in %j', async (bucket) => {
-    const scenario = await begin(bucket)
-    const small = await fill(scenario, work)
-    await untilDone(scenario, small)
-    expectWithinBudget(small)
+    test.each([
+      { conflict: 'lww', eviction: true },
+      { conflict: 'lww', values: 'auto' },
+      { conflict: 'siblings', values: 'disk' },
+    ] as const)('ends by itself in %j', async (bucket) => {
+      const scenario = await begin(bucket)
+      const small = await fill(scenario, work)
+      await untilDone(scenario, small)
+      expectWithinBudget(small)
+    })
   })
-})
 
 describe('a replica with too little memory', { timeout: 60_000 }, () => {
   /** `r0` is full, and the others hold many values that it lacks. */
