@@ -118,6 +118,7 @@ test('when a cluster is replaced, running commands stop, and nothing is deleted 
     stdout: saying('2 written, 0 deleted'),
     stderr: saying('different target'),
   })
+  await configure(other, 'out', { standby: false })
   expect(await cli(`backup ${file} --url ${other}`)).toMatchObject({ status: 0, stderr: saying('is kept as') })
   expect(readdirSync(folder)).toEqual(['backup', `backup.${connection.clusterId}`])
 })
