@@ -68,8 +68,6 @@ function caughtSignals(): number {
   }
 }
 
-export { convertProcessSignalToExitCode as statusOfSignal }
-
 /**
  * Exits even if a thread is blocked. `process.exit` waits for the thread pool, where a pipe or a hung disk can block
  * for ever. An exec ends all threads, so this process replaces itself with one that only exits.

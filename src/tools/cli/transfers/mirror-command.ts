@@ -1,5 +1,6 @@
 // Runs `quorate mirror`: connects to both clusters, runs the mirror's loop until a signal, and reports on it.
 
+import { convertProcessSignalToExitCode } from 'node:util'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
@@ -16,7 +17,6 @@ import { type CommandIo, print, printJson, printStatus, warn } from '../terminal
 import { formatAge } from '../terminal/display.ts'
 import { onSignals } from '../processes/guarded-command.ts'
 import { checkSides, openSide, type SideFlags } from './mirror-sides.ts'
-import { statusOfSignal } from '../processes/signals.ts'
 import { startProgress } from '../terminal/progress.ts'
 
 interface MirrorFlags extends SideFlags {
@@ -97,7 +97,8 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
     })
   else await print(io, `${quote(flags.bucket)} mirrored${into} ${stopwatch.describe(keys)}: ${describe(target)}\n`)
   const signal = stop.signal.reason as NodeJS.Signals | undefined
-  if (flags.once && signal) throw new CommandError('stopped before the target had caught up', statusOfSignal(signal))
+  if (flags.once && signal)
+    throw new CommandError('stopped before the target had caught up', convertProcessSignalToExitCode(signal))
   if (flags.once && flaws.length > 0) throw new CommandError(flaws.join('\n'))
 }
 
