@@ -27,7 +27,12 @@ const OF_MEMBERS: ReadonlySet<string> = new Set([
 describe('crash points', () => {
   const judge = new Judge()
 
-  test.each(WORKLOADS.map(({ name }) => name))(
+  // Each crash of a member needs a new cluster, so CI takes only one of those workloads.
+  const workloads = WORKLOADS.map(({ name }) => name).filter(
+    (name) => IS_RELEASE || !OF_MEMBERS.has(name) || name === 'joining',
+  )
+
+  test.each(workloads)(
     '%s: recovery keeps all acknowledged data, invents none and keeps working',
     { timeout: 120_000 },
     async (workload) => {

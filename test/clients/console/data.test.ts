@@ -9,6 +9,7 @@ import { afterAll, afterEach, assert, beforeAll, describe, expect, test } from '
 import { launch } from '../../../scripts/harness/chromium.ts'
 import { formatAuthFile, hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
+import { IS_RELEASE } from '../../suites.ts'
 import {
   assertNoIncidents,
   HAS_CHROMIUM,
@@ -296,35 +297,42 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     expect([await stored.page.title(), await stored.page.evaluate('origin')]).toEqual(['', 'null'])
   })
 
-  test('a value of 16 MiB is fetched and shown in parts, and can be downloaded whole', async () => {
-    const value = Buffer.alloc(16 << 20, 'a')
-    value.write('second part', 32 << 10)
-    await api('PUT', 'kv/large/value', value)
-    const response = page.waitForResponse(/\/v1\/kv\/large\/value/)
-    await open('large', 'value')
-    expect((await response).headers()['content-length']).toBe(String(128 << 10))
-    await press(page, 'Next part')
-    await shows(page, 'second part')
-    expect((await page.locator('pre').innerText()).length).toBe(32 << 10)
-    const download = page.waitForEvent('download')
-    await press(page, 'Download')
-    expect(readFileSync(await (await download).path()).equals(value)).toBe(true)
-  })
+  if (IS_RELEASE)
+    test('a value of 16 MiB is fetched and shown in parts, and can be downloaded whole', async () => {
+      const value = Buffer.alloc(16 << 20, 'a')
+      value.write('second part', 32 << 10)
+      await api('PUT', 'kv/large/value', value)
+      const response = page.waitForResponse(/\/v1\/kv\/large\/value/)
+      await open('large', 'value')
+      expect((await response).headers()['content-length']).toBe(String(128 << 10))
+      await press(page, 'Next part')
+      await shows(page, 'second part')
+      expect((await page.locator('pre').innerText()).length).toBe(32 << 10)
+      const download = page.waitForEvent('download')
+      await press(page, 'Download')
+      expect(readFileSync(await (await download).path()).equals(value)).toBe(true)
+    })
 
-  test('a large bucket is browsed one page at a time, and by prefix', async () => {
-    const ops = Array.from({ length: 1000 }, (_, index) => ({ op: 'put', bucket: 'many', key: `k${index}`, text: '' }))
-    await api('POST', 'batch', JSON.stringify({ ops }), JSON_TYPE)
-    await open('many')
-    const keys = page.getByRole('region', { name: 'Keys' }).getByRole('link')
-    await shows(page, 'Page 1')
-    const first = await keys.allInnerTexts()
-    await press(page, 'Next')
-    await shows(page, 'Page 2')
-    await keys.first().waitFor()
-    expect(new Set([...first, ...(await keys.allInnerTexts())]).size).toBe(200)
-    await page.getByLabel('Key prefix').fill('k99')
-    await shows(page, '11 keys')
-  })
+  if (IS_RELEASE)
+    test('a large bucket is browsed one page at a time, and by prefix', async () => {
+      const ops = Array.from({ length: 1000 }, (_, index) => ({
+        op: 'put',
+        bucket: 'many',
+        key: `k${index}`,
+        text: '',
+      }))
+      await api('POST', 'batch', JSON.stringify({ ops }), JSON_TYPE)
+      await open('many')
+      const keys = page.getByRole('region', { name: 'Keys' }).getByRole('link')
+      await shows(page, 'Page 1')
+      const first = await keys.allInnerTexts()
+      await press(page, 'Next')
+      await shows(page, 'Page 2')
+      await keys.first().waitFor()
+      expect(new Set([...first, ...(await keys.allInnerTexts())]).size).toBe(200)
+      await page.getByLabel('Key prefix').fill('k99')
+      await shows(page, '11 keys')
+    })
 
   test('a read-only token is offered no way to write, and the node refuses a write with it', async () => {
     await api('PUT', 'kv/notes/todo', 'buy milk')
@@ -354,15 +362,16 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     expect(reader.incidents).toEqual([])
   })
 
-  test('the buttons of a member keep apart when they wrap on a phone', async () => {
-    await page.setViewportSize({ width: 360, height: 740 })
-    await page.goto(`${cluster.urls[0]}/console#/members`)
-    const above = await page.getByRole('button', { name: 'Weight node-0' }).boundingBox()
-    const below = await page.getByRole('button', { name: 'Remove node-0' }).boundingBox()
-    await page.setViewportSize({ width: 1360, height: 900 })
-    assert(above && below)
-    expect(below.y - above.y - above.height).toBeGreaterThanOrEqual(6)
-  })
+  if (IS_RELEASE)
+    test('the buttons of a member keep apart when they wrap on a phone', async () => {
+      await page.setViewportSize({ width: 360, height: 740 })
+      await page.goto(`${cluster.urls[0]}/console#/members`)
+      const above = await page.getByRole('button', { name: 'Weight node-0' }).boundingBox()
+      const below = await page.getByRole('button', { name: 'Remove node-0' }).boundingBox()
+      await page.setViewportSize({ width: 1360, height: 900 })
+      assert(above && below)
+      expect(below.y - above.y - above.height).toBeGreaterThanOrEqual(6)
+    })
 
   test('an atomic bucket is not described by the quorum settings that it ignores', async () => {
     await api('PUT', 'buckets/exact', '{"conflict": "atomic", "sloppy": true, "r": 1}', JSON_TYPE)
@@ -400,22 +409,23 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await shows(page, '"twice"')
   })
 
-  test('no screen scrolls sideways on a phone', async () => {
-    await page.setViewportSize({ width: 360, height: 740 })
-    const screens = {
-      overview: 'Hot keys',
-      'data?bucket=carts&key=phone': 'Saving creates it',
-      'data?bucket=carts': 'Delete bucket…',
-      members: 'Add a member',
-      playground: '0 links cut',
-    }
-    for (const [screen, text] of Object.entries(screens)) {
-      await page.goto(`${cluster.urls[0]}/console#/${screen}`)
-      await shows(page, text)
-      expect(await page.evaluate('document.documentElement.scrollWidth'), screen).toBeLessThanOrEqual(360)
-    }
-    await page.setViewportSize({ width: 1360, height: 900 })
-  })
+  if (IS_RELEASE)
+    test('no screen scrolls sideways on a phone', async () => {
+      await page.setViewportSize({ width: 360, height: 740 })
+      const screens = {
+        overview: 'Hot keys',
+        'data?bucket=carts&key=phone': 'Saving creates it',
+        'data?bucket=carts': 'Delete bucket…',
+        members: 'Add a member',
+        playground: '0 links cut',
+      }
+      for (const [screen, text] of Object.entries(screens)) {
+        await page.goto(`${cluster.urls[0]}/console#/${screen}`)
+        await shows(page, text)
+        expect(await page.evaluate('document.documentElement.scrollWidth'), screen).toBeLessThanOrEqual(360)
+      }
+      await page.setViewportSize({ width: 1360, height: 900 })
+    })
 
   test('the list of keys is one stop of the Tab key, and the arrow keys move in it', async () => {
     for (const key of ['a', 'b', 'c']) await api('PUT', pathOf('tabs', key), 'x')
@@ -431,28 +441,33 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     expect(visited).toEqual(['a', 'c', 'b', 'a', 'b', 'Turn the index on'])
   })
 
-  test('the table of a receipt fits on a phone', async () => {
-    await api('PUT', pathOf('phone', 'k'), 'x')
-    await using phone = await openTab(browser, `${cluster.urls[0]}/console`, { viewport: { width: 360, height: 800 } })
-    await signIn(phone.page, 'admin')
-    await open('phone', 'k', phone.page)
-    const table = await phone.page.getByRole('table', { name: 'Replicas' }).boundingBox()
-    assert(table !== null)
-    expect(table.x + table.width).toBeLessThan(360)
-  })
+  if (IS_RELEASE)
+    test('the table of a receipt fits on a phone', async () => {
+      await api('PUT', pathOf('phone', 'k'), 'x')
+      await using phone = await openTab(browser, `${cluster.urls[0]}/console`, {
+        viewport: { width: 360, height: 800 },
+      })
+      await signIn(phone.page, 'admin')
+      await open('phone', 'k', phone.page)
+      const table = await phone.page.getByRole('table', { name: 'Replicas' }).boundingBox()
+      assert(table !== null)
+      expect(table.x + table.width).toBeLessThan(360)
+    })
 
-  test('the API reference follows the system’s theme while it is open', async () => {
-    await using docs = await openTab(browser, `${cluster.urls[0]}/docs`, { colorScheme: 'light' })
-    await docs.page.emulateMedia({ colorScheme: 'dark' })
-    await expect.poll(() => docs.page.locator('html').getAttribute('class'), { timeout: WAIT_MS }).toBe('dark-mode')
-  })
+  if (IS_RELEASE)
+    test('the API reference follows the system’s theme while it is open', async () => {
+      await using docs = await openTab(browser, `${cluster.urls[0]}/docs`, { colorScheme: 'light' })
+      await docs.page.emulateMedia({ colorScheme: 'dark' })
+      await expect.poll(() => docs.page.locator('html').getAttribute('class'), { timeout: WAIT_MS }).toBe('dark-mode')
+    })
 
-  test('the API reference renders without a token and without another origin', async () => {
-    await using docs = await openTab(browser, `${cluster.urls[0]}/docs`)
-    await docs.page.getByText('Liveness probe').click()
-    await press(docs.page, 'Try it out')
-    await press(docs.page, 'Execute')
-    await docs.page.locator('.live-responses-table', { hasText: 'node-0' }).waitFor()
-    expect(docs.incidents).toEqual([])
-  })
+  if (IS_RELEASE)
+    test('the API reference renders without a token and without another origin', async () => {
+      await using docs = await openTab(browser, `${cluster.urls[0]}/docs`)
+      await docs.page.getByText('Liveness probe').click()
+      await press(docs.page, 'Try it out')
+      await press(docs.page, 'Execute')
+      await docs.page.locator('.live-responses-table', { hasText: 'node-0' }).waitFor()
+      expect(docs.incidents).toEqual([])
+    })
 })

@@ -16,6 +16,7 @@ import { collectionCommand, COLLECTION_CASES } from './collection-commands.ts'
 import { SCRIPTS, SCRIPTS_ON_KEYS, SHEBANGS } from './lua-scripts.ts'
 import { RawClient, scanAll, type Wire, type Word } from '../../../scripts/harness/raw-redis-client.ts'
 import { probe, TOOLS_ENV } from '../../../scripts/harness/redis-tools.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 const SEEDS = Number(process.env['QUORATE_RESP_SEEDS'] ?? 1)
 const ROUNDS = 60
@@ -239,6 +240,12 @@ function normalized(commands: readonly Word[][], replies: readonly Wire[]): Wire
 // Other versions word some errors differently.
 const isInstalled = /\bv=7\.0\./.test(probe('redis-server', '--version') ?? '')
 
+/** CI takes one protocol for each kind of bucket. */
+function protocolsOf(mode: string): number[] {
+  if (IS_RELEASE) return [2, 3]
+  return mode === 'atomic' ? [2] : [3]
+}
+
 describe('the same replies as redis-server', { timeout: 300_000 }, () => {
   let cluster: TestCluster | undefined
   let redis: ChildProcess | undefined
@@ -331,7 +338,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
   })
 
   for (const [mode, database] of Object.entries({ atomic: 0, cache: 3 }))
-    for (const protocol of [2, 3])
+    for (const protocol of protocolsOf(mode))
       it(`for sets and sorted sets in a bucket of the kind ${mode}, RESP${protocol}`, async ({ skip }) => {
         if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
         const { port } = ports
@@ -346,7 +353,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
       })
 
   for (const mode of ['atomic', 'lww', 'cache'])
-    for (const protocol of [2, 3])
+    for (const protocol of protocolsOf(mode))
       for (let index = 0; index < SEEDS; index++) {
         const seed = 2 * index + protocol
         it(`in a bucket of the kind ${mode}, RESP${protocol}, seed ${seed}`, async ({ skip }) => {

@@ -8,6 +8,7 @@ import type { LatencyHistogram } from '../../../src/support/telemetry/latency.ts
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient, scanAll, type Wire, type Word } from '../../../scripts/harness/raw-redis-client.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
@@ -333,23 +334,24 @@ describe('the sandbox', () => {
     expect(await stopAndDraw()).not.toEqual(await stopAndDraw())
   })
 
-  it('keeps heartbeats on time during many endless loops', async () => {
-    const timerDelays = async (): Promise<LatencyHistogram> => {
-      const stats: unknown = await (await fetch(`${cluster.urls[0]}/v1/stats`)).json()
-      return (stats as { process: { eventLoopDelaySeconds: LatencyHistogram } }).process.eventLoopDelaySeconds
-    }
-    const lostLinks = (): number[] => cluster.nodes.map((node) => node.log().split('peer link lost').length - 1)
-    const clients = await Promise.all(Array.from({ length: 12 }, () => clientOf(0)))
-    const [delaysBefore, lostBefore] = [await timerDelays(), lostLinks()]
-    const replies = await Promise.all(clients.map((client) => client.send('EVAL', 'while true do end', 0)))
-    expect(replies).toEqual(clients.map(() => matching(/stopped after/)))
-    // Timers run between any two loops, so each loop is a delay of its own instead of a part of one long delay.
-    // A sample can start up to 100 ms before its loop of 260 ms.
-    const { bounds, counts } = windowOf(delaysBefore, await timerDelays())
-    const long = counts.slice(bounds.findIndex((seconds) => seconds > 0.15))
-    expect(long.reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(clients.length)
-    expect(lostLinks()).toEqual(lostBefore)
-  })
+  if (IS_RELEASE)
+    it('keeps heartbeats on time during many endless loops', async () => {
+      const timerDelays = async (): Promise<LatencyHistogram> => {
+        const stats: unknown = await (await fetch(`${cluster.urls[0]}/v1/stats`)).json()
+        return (stats as { process: { eventLoopDelaySeconds: LatencyHistogram } }).process.eventLoopDelaySeconds
+      }
+      const lostLinks = (): number[] => cluster.nodes.map((node) => node.log().split('peer link lost').length - 1)
+      const clients = await Promise.all(Array.from({ length: 12 }, () => clientOf(0)))
+      const [delaysBefore, lostBefore] = [await timerDelays(), lostLinks()]
+      const replies = await Promise.all(clients.map((client) => client.send('EVAL', 'while true do end', 0)))
+      expect(replies).toEqual(clients.map(() => matching(/stopped after/)))
+      // Timers run between any two loops, so each loop is a delay of its own instead of a part of one long delay.
+      // A sample can start up to 100 ms before its loop of 260 ms.
+      const { bounds, counts } = windowOf(delaysBefore, await timerDelays())
+      const long = counts.slice(bounds.findIndex((seconds) => seconds > 0.15))
+      expect(long.reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(clients.length)
+      expect(lostLinks()).toEqual(lostBefore)
+    })
 
   it('has no way to files, the process, the host or other code', async () => {
     const client = await clientOf(1)

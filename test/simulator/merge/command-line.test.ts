@@ -57,31 +57,32 @@ describe('examples', { timeout: 180_000 }, () => {
   })
 })
 
-describe('the guide', { timeout: 180_000 }, () => {
-  const page = (name: string): string => readFileSync(join(import.meta.dirname, '../../../docs/guides', name), 'utf8')
-  const guide = page('testing.md')
-  const [union = '', edits = '', lost = ''] = [...guide.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code)
-  const functions = /^function merge\(.*?(?=^const phoneDb)/ms.exec(page('client.md'))?.[0] ?? ''
-  const cart = stripTypeScriptTypes(functions) + edits
+if (IS_RELEASE)
+  describe('the guide', { timeout: 180_000 }, () => {
+    const page = (name: string): string => readFileSync(join(import.meta.dirname, '../../../docs/guides', name), 'utf8')
+    const guide = page('testing.md')
+    const [union = '', edits = '', lost = ''] = [...guide.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code)
+    const functions = /^function merge\(.*?(?=^const phoneDb)/ms.exec(page('client.md'))?.[0] ?? ''
+    const cart = stripTypeScriptTypes(functions) + edits
 
-  test('has a union that passes', async () => {
-    expect((await simulateText(union)).status).toBe(0)
-  })
+    test('has a union that passes', async () => {
+      expect((await simulateText(union)).status).toBe(0)
+    })
 
-  test('has a cart whose report asks for `lost`, and calls no edit lost without it', async () => {
-    const { status, stdout } = await simulateText(cart)
-    expect([status, stdout]).toEqual([1, expect.stringContaining('converges  yes')])
-    expect(stdout).toMatch(/UNKNOWN: for every edit.*\n +export `lost\(edits, value\)`/)
-    expect(stdout).not.toContain('not in the last values')
-    expect(guide).toContain(/^lost .*\n.*/m.exec(stdout)?.[0])
-  })
+    test('has a cart whose report asks for `lost`, and calls no edit lost without it', async () => {
+      const { status, stdout } = await simulateText(cart)
+      expect([status, stdout]).toEqual([1, expect.stringContaining('converges  yes')])
+      expect(stdout).toMatch(/UNKNOWN: for every edit.*\n +export `lost\(edits, value\)`/)
+      expect(stdout).not.toContain('not in the last values')
+      expect(guide).toContain(/^lost .*\n.*/m.exec(stdout)?.[0])
+    })
 
-  test('has a `lost` with which the cart passes, and a careless merge does not', async () => {
-    expect((await simulateText(cart + lost)).status).toBe(0)
-    const careless = `${cart.replace('export default', '')}${lost}export default (siblings) => siblings[0]`
-    expect((await simulateText(careless)).stdout).toMatch(/[1-9]\d* of them were dropped by a merge/)
+    test('has a `lost` with which the cart passes, and a careless merge does not', async () => {
+      expect((await simulateText(cart + lost)).status).toBe(0)
+      const careless = `${cart.replace('export default', '')}${lost}export default (siblings) => siblings[0]`
+      expect((await simulateText(careless)).stdout).toMatch(/[1-9]\d* of them were dropped by a merge/)
+    })
   })
-})
 
 if (IS_RELEASE)
   describe('a CommonJS module', { timeout: 180_000 }, () => {
@@ -102,10 +103,11 @@ if (IS_RELEASE)
     })
   })
 
-describe('a custom merge', { timeout: 180_000 }, () => {
-  test('that concatenates does not converge, and the report shows the broken law', async () => {
-    // Truncate the value, which would otherwise grow without bound.
-    const { status, stdout } = await simulateText(`
+if (IS_RELEASE)
+  describe('a custom merge', { timeout: 180_000 }, () => {
+    test('that concatenates does not converge, and the report shows the broken law', async () => {
+      // Truncate the value, which would otherwise grow without bound.
+      const { status, stdout } = await simulateText(`
       export const initial = ''
       export const change = (value, edit) => edit.id
       export const lost = () => []
@@ -113,37 +115,37 @@ describe('a custom merge', { timeout: 180_000 }, () => {
         if (siblings.length < 2) throw new Error('called with fewer than two siblings')
         return siblings.join('').slice(-6)
       }`)
-    expect([status, stdout]).toEqual([1, expect.stringContaining('converges  NO')])
-    expect(stdout).toMatch(/NO {3}their order does not matter: broken \d+ times/)
-    expect(stdout).toMatch(/in the order #2, #1: "/)
-    expect(stdout).toContain('no violation')
-  })
+      expect([status, stdout]).toEqual([1, expect.stringContaining('converges  NO')])
+      expect(stdout).toMatch(/NO {3}their order does not matter: broken \d+ times/)
+      expect(stdout).toMatch(/in the order #2, #1: "/)
+      expect(stdout).toContain('no violation')
+    })
 
-  test('whose edits leave an id only at times is not blamed for the others', async () => {
-    const { status, stdout } = await simulateText(`
+    test('whose edits leave an id only at times is not blamed for the others', async () => {
+      const { status, stdout } = await simulateText(`
       export const change = (value, edit) => (edit.number % 2 === 0 ? value : [...value, edit.id])
       export default (siblings) => [...new Set(siblings.flat())].sort()`)
-    expect([status, stdout]).toEqual([1, expect.stringMatching(/UNKNOWN: for \d+ of \d+ acknowledged edits/)])
-    expect(stdout).not.toContain('not in the last values')
-  })
+      expect([status, stdout]).toEqual([1, expect.stringMatching(/UNKNOWN: for \d+ of \d+ acknowledged edits/)])
+      expect(stdout).not.toContain('not in the last values')
+    })
 
-  test('that throws is reported with its input', async () => {
-    const { status, stdout } = await simulateText(`export default () => { throw new RangeError('no merge today') }`)
-    expect(status).toBe(1)
-    expect(stdout).toMatch(/failed {5}seed 1: merge threw RangeError: no merge today; it was given\n +\[/)
-    expect(stdout).toContain('conflicts  no merges\n')
-  })
+    test('that throws is reported with its input', async () => {
+      const { status, stdout } = await simulateText(`export default () => { throw new RangeError('no merge today') }`)
+      expect(status).toBe(1)
+      expect(stdout).toMatch(/failed {5}seed 1: merge threw RangeError: no merge today; it was given\n +\[/)
+      expect(stdout).toContain('conflicts  no merges\n')
+    })
 
-  test('that never returns is interrupted', async () => {
-    const { status, stdout } = await simulateText(`export default () => { for (;;); }`)
-    expect([status, stdout]).toEqual([1, expect.stringMatching(/did not return within 2 s; it was given\n +\[/)])
-  })
+    test('that never returns is interrupted', async () => {
+      const { status, stdout } = await simulateText(`export default () => { for (;;); }`)
+      expect([status, stdout]).toEqual([1, expect.stringMatching(/did not return within 2 s; it was given\n +\[/)])
+    })
 
-  test('that returns nothing is reported', async () => {
-    const { status, stdout } = await simulateText(`export default (siblings) => { siblings.flat() }`)
-    expect([status, stdout]).toEqual([1, expect.stringContaining('is a `return` missing?')])
+    test('that returns nothing is reported', async () => {
+      const { status, stdout } = await simulateText(`export default (siblings) => { siblings.flat() }`)
+      expect([status, stdout]).toEqual([1, expect.stringContaining('is a `return` missing?')])
+    })
   })
-})
 
 describe('an unusable module is refused:', () => {
   test('a missing file', async () => {

@@ -168,7 +168,8 @@ describe('quorate dev', { timeout: 180_000 }, () => {
   })
 
   it("divides a container's memory among its nodes, and prints no secret", async () => {
-    vi.stubEnv('NODE_OPTIONS', `--import=data:text/javascript,process.constrainedMemory=()=>${2 ** 30}`)
+    const limit = `--import=data:text/javascript,process.constrainedMemory=()=>${2 ** 30}`
+    vi.stubEnv('NODE_OPTIONS', `${process.env['NODE_OPTIONS'] ?? ''} ${limit}`)
     onTestFinished(() => void vi.unstubAllEnvs())
     const options = ['--memory=true', '--ready-within', '1m', '--', '--secret', 'Zq7xWv9Kj3Yp']
     const cluster = await dev(2, await freeBasePort(2), ...options)

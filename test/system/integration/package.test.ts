@@ -210,15 +210,18 @@ describe('simulate in the installed package', { timeout: TIMEOUT_MS }, () => {
   const simulate = (...args: string[]): Promise<string> =>
     run(project, join(project, 'node_modules/.bin/quorate'), 'simulate', ...args)
 
-  it('passes a merge that loses nothing, and fails one that loses edits', async () => {
-    cpSync(join(ROOT, 'scripts/simulate-merge/cart-union.ts'), join(project, 'union.mts'))
-    expect(await simulate('--merge', 'union.mts', '--seed', '1')).toMatch(/^1 seed,.*converges {2}yes.*no violation/ms)
-    writeFileSync(join(project, 'first.mjs'), 'export default (siblings) => siblings[0]')
-    await expect(simulate('--merge', 'first.mjs', '--seeds', '1..1')).rejects.toMatchObject({
-      code: 1,
-      stdout: expect.stringMatching(/lost +\d+ of \d+ acknowledged edits/) as string,
+  if (IS_RELEASE)
+    it('passes a merge that loses nothing, and fails one that loses edits', async () => {
+      cpSync(join(ROOT, 'scripts/simulate-merge/cart-union.ts'), join(project, 'union.mts'))
+      expect(await simulate('--merge', 'union.mts', '--seed', '1')).toMatch(
+        /^1 seed,.*converges {2}yes.*no violation/ms,
+      )
+      writeFileSync(join(project, 'first.mjs'), 'export default (siblings) => siblings[0]')
+      await expect(simulate('--merge', 'first.mjs', '--seeds', '1..1')).rejects.toMatchObject({
+        code: 1,
+        stdout: expect.stringMatching(/lost +\d+ of \d+ acknowledged edits/) as string,
+      })
     })
-  })
 
   it.for([
     [[], "required option '--merge <file>'"],

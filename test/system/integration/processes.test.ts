@@ -184,51 +184,54 @@ if (IS_RELEASE)
     await expectKeys(url)
   })
 
-test('without its zone and weight, a node keeps them, and a further process gets that zone', WITHIN, async () => {
-  const flags = { ...SMALL, data: scratchDirectory() }
-  const given = new StartedNode({ ...flags, processes: 1, zone: 'a', weight: 3 })
-  await given.ready()
-  await given.terminate()
-  const url = await new StartedNode({ ...flags, processes: 2 }).ready()
-  expect((await settled(url, ['n', 'n.p2'])).members).toMatchObject([
-    { zone: 'a', weight: 3 },
-    { zone: 'a', weight: 0.5 },
-  ])
-})
+if (IS_RELEASE)
+  test('without its zone and weight, a node keeps them, and a further process gets that zone', WITHIN, async () => {
+    const flags = { ...SMALL, data: scratchDirectory() }
+    const given = new StartedNode({ ...flags, processes: 1, zone: 'a', weight: 3 })
+    await given.ready()
+    await given.terminate()
+    const url = await new StartedNode({ ...flags, processes: 2 }).ready()
+    expect((await settled(url, ['n', 'n.p2'])).members).toMatchObject([
+      { zone: 'a', weight: 3 },
+      { zone: 'a', weight: 0.5 },
+    ])
+  })
 
-test('a node whose members have all left exits', WITHIN, async () => {
-  const staying = await new StartedNode({ ...SMALL, name: 'a', memory: true }).ready()
-  const { peerAddress } = (await clusterOf(staying)).members[0]!
-  const node = new StartedNode({ ...SMALL, processes: 2, data: scratchDirectory(), join: peerAddress })
-  const url = await node.ready()
-  await settled(staying, ['a', 'n', 'n.p2'])
-  expect(await runCli(['cluster', 'leave', '--wait', '--url', url])).toMatchObject({ status: 0 })
-  expect(await node.ended).toBe(0)
-  await settled(staying, ['a'])
-})
-
-test(
-  'a first member whose files are lost rebuilds, and once it has left, the node starts with the other',
-  WITHIN,
-  async () => {
-    const flags = { ...SMALL, processes: 2, data: scratchDirectory() }
-    const before = new StartedNode(flags)
-    const { id } = await settled(await before.ready(), ['n', 'n.p2'])
-    await store(await before.ready(), 'kept', 'value')
-    await before.terminate()
-    for (const name of readdirSync(flags.data)) if (name !== 'p2') rmSync(join(flags.data, name))
-    const node = new StartedNode(flags)
+if (IS_RELEASE)
+  test('a node whose members have all left exits', WITHIN, async () => {
+    const staying = await new StartedNode({ ...SMALL, name: 'a', memory: true }).ready()
+    const { peerAddress } = (await clusterOf(staying)).members[0]!
+    const node = new StartedNode({ ...SMALL, processes: 2, data: scratchDirectory(), join: peerAddress })
     const url = await node.ready()
-    expect((await settled(url, ['n', 'n.p2'])).id).toBe(id)
-    await expectValue(url, '/v1/kv/b/kept', 'value')
+    await settled(staying, ['a', 'n', 'n.p2'])
+    expect(await runCli(['cluster', 'leave', '--wait', '--url', url])).toMatchObject({ status: 0 })
+    expect(await node.ended).toBe(0)
+    await settled(staying, ['a'])
+  })
 
-    expect((await runCli(['cluster', 'leave', '--url', url])).stderr).toContain('one must stay')
-    expect(await runCli(['cluster', 'leave', 'n', '--url', url])).toMatchObject({ status: 0 })
-    await until('the first member has exited', () => !pidsOf(node, 'n').some(isRunning), WITHIN_MS)
-    await node.terminate()
-    await expectValue(await new StartedNode(flags).ready(), '/v1/kv/b/kept', 'value')
-  },
-)
+if (IS_RELEASE)
+  test(
+    'a first member whose files are lost rebuilds, and once it has left, the node starts with the other',
+    WITHIN,
+    async () => {
+      const flags = { ...SMALL, processes: 2, data: scratchDirectory() }
+      const before = new StartedNode(flags)
+      const { id } = await settled(await before.ready(), ['n', 'n.p2'])
+      await store(await before.ready(), 'kept', 'value')
+      await before.terminate()
+      for (const name of readdirSync(flags.data)) if (name !== 'p2') rmSync(join(flags.data, name))
+      const node = new StartedNode(flags)
+      const url = await node.ready()
+      expect((await settled(url, ['n', 'n.p2'])).id).toBe(id)
+      await expectValue(url, '/v1/kv/b/kept', 'value')
+
+      expect((await runCli(['cluster', 'leave', '--url', url])).stderr).toContain('one must stay')
+      expect(await runCli(['cluster', 'leave', 'n', '--url', url])).toMatchObject({ status: 0 })
+      await until('the first member has exited', () => !pidsOf(node, 'n').some(isRunning), WITHIN_MS)
+      await node.terminate()
+      await expectValue(await new StartedNode(flags).ready(), '/v1/kv/b/kept', 'value')
+    },
+  )
 
 test('a node does not start if a member cannot, or its port is taken', WITHIN, async () => {
   const missing = join(scratchDirectory(), 'tokens')

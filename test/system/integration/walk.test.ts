@@ -137,13 +137,14 @@ describe('the examples in the manual', () => {
       expect(await play(passes, { shell: 'zsh' })).toBeGreaterThan(20)
     })
 
-  it.for([
-    ['the capacity guide', page('docs/operations/capacity.md'), 1],
-    ...(IS_RELEASE ? [['the recipes', RECIPES, 25] as const] : []),
-    ['the example of leases', page('examples/leases.md'), 10],
-  ] as const)('print what is shown in %s', { timeout: 240_000 }, async ([, markdown, stepsMin]) => {
-    expect(await play(markdown)).toBeGreaterThanOrEqual(stepsMin)
-  })
+  if (IS_RELEASE)
+    it.for([
+      ['the capacity guide', page('docs/operations/capacity.md'), 1],
+      ['the recipes', RECIPES, 25],
+      ['the example of leases', page('examples/leases.md'), 10],
+    ] as const)('print what is shown in %s', { timeout: 240_000 }, async ([, markdown, stepsMin]) => {
+      expect(await play(markdown)).toBeGreaterThanOrEqual(stepsMin)
+    })
 })
 
 describe('the front pages', () => {

@@ -8,6 +8,7 @@ import { ENTRY_BYTES } from '../../../../src/extensions/atomic/model/result-entr
 import { RESULT_WINDOW_MS, RESULTS_MAX } from '../../../../src/extensions/atomic/model/result-window.ts'
 import { GET } from '../../../../src/extensions/key-commands/model/steps.ts'
 import { hash64, hexOf } from '../../../../src/core/hash64.ts'
+import { IS_RELEASE } from '../../../suites.ts'
 
 const idOf = (text: string) => hexOf(hash64(text))
 const steps = [{ ...GET, op: 'increment', by: 1n }] as const
@@ -75,14 +76,15 @@ test('a busy client pushes out no result of another', () => {
   expect(key.run([users('mine', 10), numbered('b', 1, 1, 10), users('new', 10)])).toEqual([1, 2, 2 * RESULTS_MAX + 3])
 })
 
-test('clients that write once are remembered as long as the keys of users, and no longer', () => {
-  const key = new Key()
-  key.run(times(RESULTS_MAX - 2, (i) => numbered(`c${i}`, 1)))
-  expect(key.run([numbered('c0', 1, 1, 5000), numbered('retried', 1, 1, 5000)])).toEqual([1, RESULTS_MAX - 1])
-  key.run(times(10_000, (i) => numbered(`d${i}`, 1)))
-  expect(key.entries).toBe(2 * RESULTS_MAX)
-  expect(key.run([numbered('c0', 1, 1, 5000)])).toEqual(['too-old'])
-})
+if (IS_RELEASE)
+  test('clients that write once are remembered as long as the keys of users, and no longer', () => {
+    const key = new Key()
+    key.run(times(RESULTS_MAX - 2, (i) => numbered(`c${i}`, 1)))
+    expect(key.run([numbered('c0', 1, 1, 5000), numbered('retried', 1, 1, 5000)])).toEqual([1, RESULTS_MAX - 1])
+    key.run(times(10_000, (i) => numbered(`d${i}`, 1)))
+    expect(key.entries).toBe(2 * RESULTS_MAX)
+    expect(key.run([numbered('c0', 1, 1, 5000)])).toEqual(['too-old'])
+  })
 
 test('a window that has pushed out a result keeps saying so until its oldest entry ages out, and then shrinks', () => {
   const key = new Key()

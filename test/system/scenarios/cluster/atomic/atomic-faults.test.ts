@@ -6,6 +6,7 @@ import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { wait } from '../../../../../src/simulator/machines/virtual-clock.ts'
 import { beginAtomic, beginIncrement, increment } from './atomic-helpers.ts'
 import { MIB } from '../scenario.ts'
+import { IS_RELEASE } from '../../../../suites.ts'
 
 test('a minority refuses without applying anything, although it has fallbacks', async () => {
   const scenario = await beginAtomic()
@@ -57,41 +58,42 @@ test('a lost reply holds up a key for one second, also after several quick failu
   expect((time.now - startedAt) / 1000).toBeCloseTo(1, 0)
 })
 
-test('2,000 increments count exactly once while nodes are killed and restarted', async () => {
-  const scenario = await beginAtomic({
-    nodes: 3,
-    limits: { segmentBytesMax: 4 * MIB, checkpointBytesMin: 8 * MIB, partBytes: MIB },
-  })
-  const { cluster } = scenario
-  const { time } = cluster
-  const random = cluster.random.fork('workers')
-  const sums: number[] = []
-  const untilAnswered = async (idempotencyKey: string): Promise<number> => {
-    for (;;) {
-      await wait(time, random.exponential(20))
-      const sent = beginIncrement(random.pick(cluster.serving), { idempotencyKey, timeoutMs: 300 })
-      const outcome = await Promise.race([sent, wait(time, 400)])
-      if (outcome?.type === 'incremented') return Number(outcome.value)
+if (IS_RELEASE)
+  test('2,000 increments count exactly once while nodes are killed and restarted', async () => {
+    const scenario = await beginAtomic({
+      nodes: 3,
+      limits: { segmentBytesMax: 4 * MIB, checkpointBytesMin: 8 * MIB, partBytes: MIB },
+    })
+    const { cluster } = scenario
+    const { time } = cluster
+    const random = cluster.random.fork('workers')
+    const sums: number[] = []
+    const untilAnswered = async (idempotencyKey: string): Promise<number> => {
+      for (;;) {
+        await wait(time, random.exponential(20))
+        const sent = beginIncrement(random.pick(cluster.serving), { idempotencyKey, timeoutMs: 300 })
+        const outcome = await Promise.race([sent, wait(time, 400)])
+        if (outcome?.type === 'incremented') return Number(outcome.value)
+      }
     }
-  }
-  const worker = async (worker: number): Promise<void> => {
-    for (let i = 0; i < 250; i++) sums[250 * worker + i] = await untilAnswered(`${250 * worker + i}`)
-  }
-  let isDone = false
-  const workers = Promise.all(Array.from({ length: 8 }, (_, i) => worker(i))).then(() => (isDone = true))
-  let kills = 0
-  for (; !isDone; kills++) {
-    const victim = cluster.hosts[kills % 3] as Host
-    await time.runFor(150)
-    await scenario.kill(victim)
-    await scenario.restart(victim)
-  }
-  await workers
-  expect(kills).toBeGreaterThan(3)
-  expect(sums.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 2000 }, (_, i) => i + 1))
-  expect(await time.runToCompletion(untilAnswered('0'))).toBe(sums[0])
-  expect(await scenario.shows(scenario.r1)).toEqual(['2000'])
-})
+    const worker = async (worker: number): Promise<void> => {
+      for (let i = 0; i < 250; i++) sums[250 * worker + i] = await untilAnswered(`${250 * worker + i}`)
+    }
+    let isDone = false
+    const workers = Promise.all(Array.from({ length: 8 }, (_, i) => worker(i))).then(() => (isDone = true))
+    let kills = 0
+    for (; !isDone; kills++) {
+      const victim = cluster.hosts[kills % 3] as Host
+      await time.runFor(150)
+      await scenario.kill(victim)
+      await scenario.restart(victim)
+    }
+    await workers
+    expect(kills).toBeGreaterThan(3)
+    expect(sums.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 2000 }, (_, i) => i + 1))
+    expect(await time.runToCompletion(untilAnswered('0'))).toBe(sums[0])
+    expect(await scenario.shows(scenario.r1)).toEqual(['2000'])
+  })
 
 test('a graceful stop of the proposer fails no increment through another node', async () => {
   const scenario = await beginAtomic({ nodes: 3 })
