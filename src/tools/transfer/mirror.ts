@@ -47,7 +47,8 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
 
 /**
  * Stores and returns the state to continue from. A target that was mirrored from a different cluster may be the last
- * copy of that cluster's data, so this throws unless the target is empty or `--new-source` confirms the change.
+ * copy of that cluster's data, so this throws unless the target is empty or `--new-source` confirms the change. Keys
+ * that no mirror has a position for may be newer than the source's, so it also throws for those, unless `--prune` is given.
  */
 async function startingState(parts: MirrorParts): Promise<MirrorState> {
   const { from, to, target, store, options, warn } = parts
@@ -69,6 +70,10 @@ async function startingState(parts: MirrorParts): Promise<MirrorState> {
         `${quote(options.bucket)} in the target was mirrored from the cluster ${foreign[0].sourceId}, but --from leads to a different cluster, so no key was changed. If the source has lost its data, mirror the other way first. To let it overwrite and delete the target's keys, add --new-source ${store.sourceId}`,
       ),
     )
+  if (!isMove && !isEmpty && !options.prune && !(await to.ask(hasPosition(parts, heads))))
+    throw new CommandError(
+      `the standby ${quote(options.bucket)} has keys but no valid cursor, so they may be newer than the source's, and no key was changed. That is so after a restore, and if it has not been a standby all the time. After a failover, this mirror is no longer needed. To replace the keys by the source's, back them up if you need them, and run the mirror with --once --prune`,
+    )
   const stored = await to.ask(store.load())
   const isOwn = stored !== null && stored !== 'damaged' && (stored.targetId ?? targetId) === targetId
   if (stored !== null && !isOwn)
@@ -86,6 +91,17 @@ async function startingState(parts: MirrorParts): Promise<MirrorState> {
   await to.ask(store.save(state))
   if (isConfirmed) await to.ask(store.forget(isEmpty ? [...foreign, ...copying] : foreign))
   return state
+}
+
+/** Whether any shard has a position in the target's present standby epoch. Each stores one before its first write. */
+async function hasPosition({ to, target, store }: MirrorParts, heads: readonly Head[]): Promise<boolean> {
+  const { clusterId } = to.connection
+  for (const { key } of heads) {
+    const state = await store.load(key)
+    if (state === null || state === 'damaged') continue
+    if (state.epoch === target.epoch && (state.targetId ?? clusterId) === clusterId) return true
+  }
+  return false
 }
 
 /**

@@ -114,8 +114,9 @@ test('when a cluster is replaced, running commands stop, and nothing is deleted 
   await cli(`restore ${file} --url ${other}`)
   await send('PUT', keyUrl(other, 'out', 'own'), 'v')
   await configure(other, 'out', { standby: true })
-  expect(await cli(`${outward} --once`)).toMatchObject({
-    stdout: saying('2 written, 0 deleted'),
+  expect(await cli(`${outward} --once`)).toMatchObject({ status: 1, stderr: saying('no valid cursor') })
+  expect(await cli(`${outward} --once --prune`)).toMatchObject({
+    stdout: saying('2 written, 1 deleted'),
     stderr: saying('different target'),
   })
   await configure(other, 'out', { standby: false })

@@ -49,6 +49,22 @@ test('a mirror with its sides swapped changes nothing, and the way back needs a 
   expect(await main.contents('swap')).toEqual({ a: 1 })
 })
 
+test('while both sides are standbys, only a mirror with a valid position changes a key', async () => {
+  await filled('both', { a: 1 })
+  await mirror('both', '--once')
+  await main.db.bucket('both').set('a', 2)
+  await main.cli('bucket both standby=true')
+  expect(await mirror('both', '--once', other, main)).toMatchObject(NEEDS_PRUNE)
+  expect(await main.contents('both')).toEqual({ a: 2 })
+
+  await other.cli('bucket both standby=false')
+  await other.db.bucket('both').set('a', 3)
+  // The writers are stopped for the way back, and a supervisor still restarts the first mirror.
+  await other.cli('bucket both standby=true')
+  for (const flags of ['--once', '-q', '--shard 0/2']) expect(await mirror('both', flags)).toMatchObject(NEEDS_PRUNE)
+  expect(await other.contents('both')).toEqual({ a: 3 })
+})
+
 test('a bucket that holds keys without settings is not made a standby', async () => {
   await filled('implicit', { a: 1 }, { conflict: 'siblings' })
   await other.db.request('PUT', '/v1/kv/implicit/own', { body: '1' })

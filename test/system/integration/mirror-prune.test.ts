@@ -101,7 +101,6 @@ test('a standby that was promoted meanwhile is not pruned unasked', async () => 
   await to.createBucket(target, { standby: true })
   vi.restoreAllMocks()
   expect(await once()).toMatchObject({ status: 1, stderr: saying(/not been a standby all the time.*--once --prune/s) })
-  expireCursor('too-old')
   expect(await once()).toMatchObject({ ...NEEDS_PRUNE, keys: expect.arrayContaining(['own']) as unknown })
   expect(await once('--prune')).toMatchObject(RIGHT)
 })
