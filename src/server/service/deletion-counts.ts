@@ -7,7 +7,7 @@
 
 /** A deletion of this many keys is large. */
 export const MANY_KEYS = 100
-/** A member of a large cluster reports no fewer keys, or ordinary deletes would fill its log. */
+/** A member of a large cluster reports a smaller share only once in each window, or ordinary deletes would fill its log. */
 const SHARE_KEYS_MIN = 10
 /** Deletions have paused if there was none between two checks. */
 const CHECK_INTERVAL_MS = 100
@@ -115,8 +115,9 @@ export class DeletionCounts {
     const { tokenName, bucket, unreported, members } = count
     const deleted = unreported.values().reduce((sum, keys) => sum + keys, 0)
     const isRest = isLast && count.hasBeenLarge && deleted > 0
-    const isLarge = deleted >= SHARE_KEYS_MIN && deleted * members >= MANY_KEYS
-    if (!isRest && !isLarge) return
+    const mayWait = deleted < SHARE_KEYS_MIN && !isLast && nowMs - count.reportedAtMs < DELETION_WINDOW_MS
+    const isLarge = deleted * members >= MANY_KEYS
+    if (!isRest && (!isLarge || mayWait)) return
     const [client] = unreported.entries().reduce((most, one) => (one[1] > most[1] ? one : most))
     const clients = unreported.size > 1 ? unreported.size : undefined
     this.#deps.report({ tokenName, bucket, client, clients, deleted })

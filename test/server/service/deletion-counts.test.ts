@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { DELETION_WINDOW_MS, DeletionCounts, type DeletionReport } from '../../../src/server/service/deletion-counts.ts'
 
-function counting() {
+function counting(members = 1) {
   const reports: DeletionReport[] = []
   const timers: { run: () => void; ms: number }[] = []
   let nowMs = 0
@@ -13,7 +13,7 @@ function counting() {
     report: (report) => reports.push(report),
   })
   const add = (keys: number, deleter = {}) =>
-    counts.add({ tokenName: 'app', bucket: 'orders', client: 'a', ...deleter }, keys, () => 1)
+    counts.add({ tokenName: 'app', bucket: 'orders', client: 'a', ...deleter }, keys, () => members)
   const wait = (ms: number) => {
     for (const endMs = nowMs + ms; nowMs < endMs;) {
       const timer = timers.shift()
@@ -53,4 +53,16 @@ test('tokens and buckets are counted apart, and addresses together', () => {
   add(40)
   wait(200)
   expect(reports).toEqual([{ tokenName: 'app', bucket: 'orders', client: 'b', clients: 2, deleted: 100 }])
+})
+
+test('a member of a large cluster reports its small share, but only once in each window', () => {
+  const { add, wait, reports } = counting(25)
+  add(3, { bucket: 'few' })
+  for (const keys of [4, 4]) {
+    add(keys)
+    wait(1000)
+  }
+  expect(reports).toEqual([])
+  wait(2 * DELETION_WINDOW_MS)
+  expect(reports).toMatchObject([{ bucket: 'orders', deleted: 8 }])
 })
