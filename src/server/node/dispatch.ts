@@ -123,7 +123,7 @@ function refuseWriter(call: Call, { settings, standbyEpoch = 0 }: SettingsInForc
 
 /** Whether the call may change a key, or holds a lease to do so. */
 function needsWriter(call: AnyCall): boolean {
-  if (call.method === 'execute') return !call.options.steps.every(isReading)
+  if (call.method === 'execute') return !call.options.steps.every((step) => isReading(step) || step.op === 'strlen')
   if (call.method === 'transact') return call.options.program !== undefined || !call.options.ops.every(isReading)
   if (call.method === 'leaseRead') return call.options.leaseMs !== null
   return call.method !== 'get' && call.method !== 'list'

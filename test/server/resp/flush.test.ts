@@ -154,6 +154,14 @@ test.for([
     '$v',
     ':1',
   ])
+  expect(await client.pipeline('WATCH k', 'MULTI', 'INCR k', 'EXEC')).toEqual(['+OK', '+OK', '+QUEUED', refused])
+  const watchedRead = async (keys: string) => (await client.pipeline(`WATCH ${keys}`, 'MULTI', 'GET k', 'EXEC')).at(-1)
+  if ('conflict' in settings)
+    for (const keys of ['k', 'k h absent']) expect(await watchedRead(keys)).toEqual(['*1', '$1'])
+  await client.send('WATCH', 'k')
   await change({ standby: false })
   expect(await client.send('INCR', 'k')).toBe(':2')
+  await change({ standby: true })
+  if ('conflict' in settings) expect(await watchedRead('k')).toEqual(['*-1'])
+  await change({ standby: false })
 })
