@@ -167,6 +167,18 @@ test('queues that shrink every other night keep few files, and never displace th
   expect(nights.toSorted((x, y) => x - y)).toEqual([0, 1, 2, 5, 5])
 })
 
+test('a smaller loss, or a change of the remaining keys, does not displace the last copy of a larger one', async () => {
+  const keys = (prefix: string, length: number): Buffer =>
+    Buffer.from(Array.from({ length }, (_, at) => `${JSON.stringify({ key: prefix + at, text: 'v' })}\n`).join(''))
+  const [first, second] = [keys('x', 500), keys('y', 500)]
+  await fill('orders', 'left', 2)
+  for (const earlier of [first, second, keys('a', 2), keys('b', 9), keys('c', 9)]) {
+    writeFileSync(file, earlier)
+    await save('export --bucket orders')
+  }
+  expect(keptFiles()).toEqual(expect.arrayContaining([first, second]))
+})
+
 test('every loss of a thousand keys keeps its file', async () => {
   const good: Buffer[] = []
   for (const prefix of ['x', 'y', 'z']) {

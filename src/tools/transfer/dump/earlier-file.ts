@@ -6,9 +6,9 @@
 // file that was kept for it.
 //
 // A small bucket that shrinks may be such a queue, or may have lost its keys, and two files cannot tell which. So the
-// first file for each order of magnitude of the loss stays for good, and later ones share the bucket's reused name. The
-// names are those of one bucket, so that a queue never displaces the last copy of another bucket's keys. A file that is
-// kept for several buckets has a hard link for each.
+// first file for each order of magnitude of the loss stays for good, and later ones of that magnitude share a name.
+// The names are those of one bucket, so that a queue never displaces the last copy of another bucket's keys. A file that
+// is kept for several buckets has a hard link for each.
 
 import { copyFile, link, lstat, rename, rm } from 'node:fs/promises'
 import { crc32 } from 'node:zlib'
@@ -116,8 +116,8 @@ async function lackedKeys(earlier: EarlierContents, run: Run, position: Position
     const hasShrunk = lost > stored / 2
     isLasting ||= hasShrunk && lost >= LARGE_LOSS_KEYS
     const id = crc32(name).toString(16)
-    const magnitude = 10 ** Math.floor(Math.log10(lost))
-    recurring.push({ firstSuffix: hasShrunk ? `first-${magnitude}-${id}` : undefined, reusedSuffix: `keys-${id}` })
+    const cause = hasShrunk ? `${10 ** Math.floor(Math.log10(lost))}-${id}` : id
+    recurring.push({ firstSuffix: hasShrunk ? `first-${cause}` : undefined, reusedSuffix: `keys-${cause}` })
   }
   if (lacked.length === 0) return null
   const why = `held keys${earlier.header ? ` of ${listOf(lacked)}` : ''}, many of which the new ${command} lacks`
