@@ -10,7 +10,7 @@ function remove({ cluster }: Scenario, through: Host, { name }: Host) {
   return cluster.time.runToCompletion(nodeOf(through).changeMembers([{ type: 'remove', name, isForced: false }], true))
 }
 
-const lowerAt = ({ node }: Host) => node!.components!.raisedQuorums.lower
+const lowerAt = ({ node }: Host) => node!.components!.raisedQuorums.byBucket.map(({ w }) => w)
 
 /** `r2` is cut off with the only copy of a strict write, and the others have raised `w`. */
 async function withRaisedW(): Promise<Scenario> {
@@ -75,7 +75,7 @@ function deleteWithoutAbsent({ cluster }: Scenario, through: Host, bucket = 'kit
 test('the lower w of a deleted bucket does not count', async () => {
   const scenario = await withRaisedW()
   await scenario.reunite()
-  expect(lowerAt(scenario.r0)).toEqual([{ n: 3, w: 'one' }])
+  expect(lowerAt(scenario.r0)).toEqual(['one'])
   await deleteWithoutAbsent(scenario, scenario.r0)
   expect(lowerAt(scenario.r0)).toEqual([])
 })
@@ -154,5 +154,5 @@ test('the default w counts for the keys that a bucket had before it was configur
   await scenario.cutOff(r2)
   await scenario.write(r0, 'on two replicas')
   await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { w: 'all', r: 1 }))
-  expect(lowerAt(r0)).toEqual([{ n: 3, w: 'quorum' }])
+  expect(lowerAt(r0)).toEqual(['quorum'])
 })
