@@ -174,8 +174,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'dynamo/coordinator/key-coordinator.ts',
-        'const context = given ?? contextOf(found.keyState)',
-        'const context = contextOf(found.keyState)',
+        'context: given ?? contextOf(found.keyState)',
+        'context: contextOf(found.keyState)',
       ),
     ],
   },

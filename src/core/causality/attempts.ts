@@ -5,6 +5,7 @@
 // Invariants: token tombstones are sorted by id, then dot. Forgetting a token tombstone may keep a duplicate attempt
 // alive, but never removes a version that should survive.
 
+import { BRIEF_WINDOW_MS, isBriefToken, isCancelled } from './conditional-tokens.ts'
 import { compareDots, type Dot, sameDot } from './dot.ts'
 import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
 import { type AttemptToken, isLive, type IdempotencyToken, type Version } from './version.ts'
@@ -49,7 +50,8 @@ export function provisionalTokenOf({ id, fingerprint }: IdempotencyToken): Attem
 /** Whether the version leaves a token tombstone when it is removed: it has a token that is not provisional. */
 export function hasLastingToken(version: Version): version is Version & { readonly token: AttemptToken } {
   const { token } = version
-  return token !== null && (token.contextTimestamp > 0 || token.fingerprint !== FENCED_FINGERPRINT)
+  if (token === null) return false
+  return token.contextTimestamp > 0 || (token.fingerprint !== FENCED_FINGERPRINT && !isBriefToken(token))
 }
 
 export function tokenTombstonesOf(
@@ -98,6 +100,11 @@ export function isRetryOf(request: TokenUse, used: TokenUse): boolean {
   return request.id === used.id && request.timestamp <= tokenExpiry(used)
 }
 
+/** Whether two uses of an idempotency key have different bodies. A brief token does not tell its body. */
+export function haveOtherBodies(a: IdempotencyToken, b: IdempotencyToken): boolean {
+  return a.fingerprint !== b.fingerprint && !isBriefToken(a) && !isBriefToken(b)
+}
+
 /** Whether both are attempts of one write. */
 function isSameWrite(a: TokenUse, b: TokenUse): boolean {
   return isSameKey(a, b) && a.fingerprint === b.fingerprint
@@ -120,9 +127,9 @@ export function areDuplicateAttempts(a: Version, b: Version): boolean {
 }
 
 /**
- * Whether a token tombstone removes this version as a duplicate attempt.
+ * Whether a token tombstone cancels this version, or removes it as a duplicate attempt.
  *
- * A version is exempt if its context may have seen the removed attempt or anything later, because the versions that it
+ * A duplicate is exempt if its context may have seen the removed attempt or anything later, because the versions that it
  * superseded would be lost with it. An exempt version repeats a write that its client has seen replaced, so it counts
  * as a new write.
  *
@@ -133,6 +140,7 @@ export function areDuplicateAttempts(a: Version, b: Version): boolean {
 export function isObsoleteAttempt(version: Version, tokenTombstones: readonly TokenTombstone[]): boolean {
   const used = tokenUseOf(version)
   if (used === null) return false
+  if (isCancelled(used.id, used.timestamp, tokenTombstones)) return true
   const contextTimestamp = version.token?.contextTimestamp ?? 0
   return tokenTombstones.some(
     (dead) => dead.supersedesDuplicates && contextTimestamp < dead.timestamp && isSameWrite(used, dead),
@@ -219,13 +227,19 @@ export function latestTombstones(tokenTombstones: readonly TokenTombstone[], max
   return kept
 }
 
+/** The start of the idempotency window that ends when this token tombstone may be forgotten. */
+export function windowStartOf(tombstone: TokenTombstone): HybridTime {
+  const { timestamp } = tombstone
+  return isBriefToken(tombstone) ? timestamp + hybridFromMs(BRIEF_WINDOW_MS) - WINDOW : timestamp
+}
+
+/** The token tombstones that are still needed in the idempotency window that begins at `since`. */
 export function tombstonesSince(
   tokenTombstones: readonly TokenTombstone[],
   since: HybridTime,
 ): readonly TokenTombstone[] {
-  return tokenTombstones.every(({ timestamp }) => timestamp >= since)
-    ? tokenTombstones
-    : tokenTombstones.filter(({ timestamp }) => timestamp >= since)
+  const isNeeded = (tombstone: TokenTombstone): boolean => windowStartOf(tombstone) >= since
+  return tokenTombstones.every(isNeeded) ? tokenTombstones : tokenTombstones.filter(isNeeded)
 }
 
 export function compareTokenTombstones(a: TokenTombstone, b: TokenTombstone): number {

@@ -2,7 +2,7 @@
 // strips causal metadata that all primary replicas have seen. The rules are in `core/causality`; this pure function
 // applies them and works out when the record needs another visit.
 
-import { withoutDuplicateAttempts } from '../../core/causality/attempts.ts'
+import { windowStartOf, withoutDuplicateAttempts } from '../../core/causality/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { writtenExpiryOf } from '../../core/causality/expiry-marker.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
@@ -149,7 +149,7 @@ function dueTimesOf(
   return [
     ...withoutDuplicateAttempts(versions).map((version) => dueAtMsOf(formats, version, criteria)),
     // A token tombstone may be purged at the end of its idempotency window.
-    ...tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + purgeBeforeMs - forgetTokensBeforeMs),
+    ...tokenTombstones.map((dead) => msFromHybrid(windowStartOf(dead)) + purgeBeforeMs - forgetTokensBeforeMs),
   ]
 }
 

@@ -15,7 +15,7 @@ import { type KeyName, type PartitionId, replicationOf } from '../../core/ring/p
 import type { ValueFormats } from '../../core/value-formats.ts'
 import { QuorateError } from '../../errors.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
-import { PASSED, type TurnRequest } from '../../support/protocol/turn-messages.ts'
+import { PASSED, type TurnNotes, type TurnRequest } from '../../support/protocol/turn-messages.ts'
 import type { Storage } from '../storage/storage.ts'
 import type {
   LoadOptions,
@@ -74,6 +74,7 @@ export type LocalReadResult =
       /** The part of the required context that this replica has not seen. */
       readonly missing: DotSet
       readonly resyncing: boolean
+      readonly turnNotes?: TurnNotes | undefined
     } & LocalRead)
   | Refused
 
@@ -165,8 +166,10 @@ export class ReplicaService {
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(requester),
       momentOfBatch,
     })
-    if (turn !== undefined && (result instanceof Promise || result.type === 'written'))
-      this.turns.noteStored(name, requester, turn, keyState.versions)
+    if (result instanceof Promise || result.type === 'written') {
+      if (turn !== undefined) this.turns.noteStored(name, requester, turn, keyState.versions)
+      else if (intent !== 'client') this.turns.noteRepaired(name, keyState)
+    }
     if (this.#deps.mayMissRollover?.() && keyState.versions.length > 0)
       return result instanceof Promise ? result.then(asNotStrict) : asNotStrict(result)
     if (this.isResyncing(name.partition, settings))
@@ -276,8 +279,13 @@ export class ReplicaService {
   ): LocalReadResult | Promise<LocalReadResult> {
     const admitted = this.#admit(name, configVersion)
     if (admitted.type === 'refused') return admitted
-    const read = (isTaken: boolean): LocalReadResult | Promise<LocalReadResult> =>
-      isTaken ? this.localRead(name, configVersion, null, budgetMs, load) : NO_TURN
+    const read = (isTaken: boolean): LocalReadResult | Promise<LocalReadResult> => {
+      if (!isTaken) return NO_TURN
+      const result = this.localRead(name, configVersion, null, budgetMs, load)
+      const turnNotes = this.turns.notesFor(name, turn.claim)
+      if (turnNotes === undefined) return result
+      return Promise.resolve(result).then((seen) => (seen.type === 'refused' ? seen : { ...seen, turnNotes }))
+    }
     const taken = this.turns.take(name, requester, turn)
     return taken instanceof Promise ? taken.then(read) : read(taken)
   }

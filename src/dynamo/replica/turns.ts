@@ -4,81 +4,118 @@
 // writer still has the turn. So no other conditional write comes between the two at this replica. A write that has done
 // so at a majority has *passed* (`coordinator/write/turn.ts`). Plain reads and writes ignore turns.
 //
-// Turns are kept only in memory, and one that is held for too long *lapses* if another writer wants it. Both are safe,
-// because the writer then has no turn here. It may still have stored its write elsewhere, though, and in an `lww` bucket
-// that write must lose. So the next turns of the key need a greater timestamp than the one that has lapsed.
+// Turns are kept only in memory. One *lapses* when the link to its writer closes, or when it is overdue and another
+// writer wants it. That is safe, because the writer then has no turn here. It may still have stored its write elsewhere,
+// though, and that write must lose. So the next turns of the key need a greater timestamp, which settles it in an `lww`
+// bucket. In a `siblings` bucket, their writers are told of the lapse (`coordinator/write/cancellations.ts`).
 
+import { isBriefToken, isCancelled } from '../../core/causality/conditional-tokens.ts'
+import { formatDot } from '../../core/causality/dot.ts'
 import { hybridFromMs, type HybridTime } from '../../core/causality/hybrid-clock.ts'
+import type { KeyState } from '../../core/causality/key-state.ts'
 import { greatestTimestamp, type Version } from '../../core/causality/version.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { TurnRequest } from '../../support/protocol/turn-messages.ts'
+import type { LapsedClaim, TurnClaim, TurnNotes, TurnRequest } from '../../support/protocol/turn-messages.ts'
+import { StoredAttempts } from './stored-attempts.ts'
 
 type Name = Pick<KeyName, 'bucket' | 'key'>
 
 interface Held {
   readonly member: string
   readonly timestamp: HybridTime
+  readonly claim: TurnClaim | undefined
   /** In monotonic time. */
   readonly lapsesAt: number
   /** The timestamp of the key's last lapsed turn, or 0. */
   readonly floor: HybridTime
 }
 
-/** How many lapsed turns, and how many idempotent writes, a replica remembers. */
-const REMEMBERED_MAX = 50_000
+/** A request that waits for a key's turn. */
+interface Waiter {
+  readonly member: string
+  /** Ends the wait. The request then tries once more, unless its link has closed. */
+  readonly wake: (isLinked: boolean) => void
+}
+
+/** What remains of a key's lapsed turns. */
+interface Lapses {
+  /** The timestamp of the last one. */
+  readonly timestamp: HybridTime
+  /** The claims that no write has cancelled yet, oldest first. */
+  claims: readonly LapsedClaim[]
+}
+
+/** For how many keys a replica remembers lapsed turns, and how many claims for each. */
+const LAPSED_KEYS_MAX = 50_000
+const CLAIMS_MAX = 8
 /** A turn that no other writer wants lapses this much later. */
 const UNWANTED_MS = 60_000
+const NO_CLAIMS: readonly LapsedClaim[] = []
 
 export class Turns {
+  readonly attempts: StoredAttempts
   readonly #clock: Clock
   readonly #clockBoundMs: number
   /** By key, oldest first. */
   readonly #held = new Map<string, Held>()
   /** For each key, the requests that wait for its turn, in their order. Each coordinator has one at most. */
-  readonly #waiting = new Map<string, Set<() => void>>()
-  readonly #lapsed = new Map<string, HybridTime>()
-  /** The idempotency tokens of the writes that were stored in their turn. */
-  readonly #stored = new Set<string>()
+  readonly #waiting = new Map<string, Set<Waiter>>()
+  /** By key, oldest first. */
+  readonly #lapsed = new Map<string, Lapses>()
 
   constructor(clock: Clock, clockBoundMs: number) {
+    this.attempts = new StoredAttempts(clock)
     this.#clock = clock
     this.#clockBoundMs = clockBoundMs
   }
 
-  /** Whether the member has the turn now. */
-  tryTake(name: Name, member: string, { timestamp, holdMs }: TurnRequest): boolean {
+  /** Whether the member may read now: it has the turn, or wants none. */
+  tryTake(name: Name, member: string, { timestamp, holdMs, claim }: TurnRequest): boolean {
+    if (holdMs === 0) return true
     const id = idOf(name)
     const now = this.#clock.monotonic()
     this.#lapseUnwanted(now)
     if (this.#heldBy(id, member, timestamp)) return true
     this.#lapseIfOverdue(id, now)
     if (this.#held.has(id)) return false
-    const lapsed = this.#lapsed.get(id) ?? 0
+    const lapsed = this.#lapsed.get(id)?.timestamp ?? 0
     // A timestamp from a clock that was far ahead must not make the key unwritable.
     const floor = lapsed > timestamp + hybridFromMs(this.#clockBoundMs) ? 0 : lapsed
     if (timestamp <= floor) return false
-    this.#held.set(id, { member, timestamp, lapsesAt: now + holdMs, floor })
+    this.#held.set(id, { member, timestamp, claim, lapsesAt: now + holdMs, floor })
     return true
   }
 
   /** Like `tryTake`, but waits for the turn as long as the request allows. */
   take(name: Name, member: string, request: TurnRequest): boolean | Promise<boolean> {
-    const id = idOf(name)
     const isTaken = this.tryTake(name, member, request)
-    if (isTaken || request.waitMs === 0 || !this.#held.has(id)) return isTaken
-    const waiting = this.#waiting.get(id) ?? new Set()
-    this.#waiting.set(id, waiting)
+    if (isTaken || request.waitMs === 0) return isTaken
+    const id = idOf(name)
+    if (!this.#held.has(id)) return false
+    const waiting = this.#waiting.getOrInsertComputed(id, () => new Set())
     return new Promise((resolve) => {
-      const tryAgain = (): void => {
+      const wake = (isLinked: boolean): void => {
         timer.cancel()
-        waiting.delete(tryAgain)
+        waiting.delete(waiter)
         if (waiting.size === 0) this.#waiting.delete(id)
-        resolve(this.tryTake(name, member, request))
+        resolve(isLinked && this.tryTake(name, member, request))
       }
-      const timer = this.#clock.after(request.waitMs, tryAgain)
-      waiting.add(tryAgain)
+      const waiter = { member, wake }
+      const timer = this.#clock.after(request.waitMs, () => wake(true))
+      waiting.add(waiter)
     })
+  }
+
+  /** What the writer with this claim must know besides the key's record, if anything. */
+  notesFor(name: Name, claim: TurnClaim | undefined): TurnNotes | undefined {
+    if (claim === undefined) return undefined
+    const stored = this.attempts.find(claim.token)
+    const mayHaveForgotten = claim.retryAgeMs > 0 && this.attempts.mayHaveForgotten(claim.retryAgeMs)
+    const lapsed = this.#lapsesOf(name)?.claims ?? NO_CLAIMS
+    if (stored === undefined && !mayHaveForgotten && lapsed.length === 0) return undefined
+    const attempt = stored ? { dot: formatDot(stored.dot), timestamp: stored.timestamp } : null
+    return { attempt, mayHaveForgotten, lapsed }
   }
 
   /** Whether the member may store these versions. The write of a retry may be older than its turn. */
@@ -92,7 +129,18 @@ export class Turns {
     const id = idOf(name)
     if (!this.#heldBy(id, member, timestamp)) return
     this.#held.delete(id)
-    for (const tryAgain of this.#waiting.get(id) ?? []) if (!this.#held.has(id)) tryAgain()
+    this.#offer(id)
+  }
+
+  /** Call when the link to the member has closed. Its turns lapse, and its requests wait no longer. */
+  onUnlinked(member: string): void {
+    for (const waiting of this.#waiting.values())
+      for (const waiter of waiting) if (waiter.member === member) waiter.wake(false)
+    for (const [id, held] of this.#held) {
+      if (held.member !== member) continue
+      this.#lapse(id, held)
+      this.#offer(id)
+    }
   }
 
   /**
@@ -100,14 +148,21 @@ export class Turns {
    * overtaken. The write is remembered for its retries.
    */
   noteStored(name: Name, member: string, timestamp: HybridTime, versions: readonly Version[]): void {
+    for (const version of versions) this.attempts.note(version, true)
     this.end(name, member, timestamp)
     this.#lapseIfOverdue(idOf(name), this.#clock.monotonic())
-    for (const { token } of versions) if (token !== null) this.#stored.add(token.id)
-    forgetOldest(this.#stored)
   }
 
-  wasStored(token: string): boolean {
-    return this.#stored.has(token)
+  /** Call when a repair was merged. It may spread an attempt that has not passed, or cancel one. */
+  noteRepaired(name: Name, { versions, tokenTombstones }: KeyState): void {
+    for (const version of versions) if (isBriefToken(version.token)) this.attempts.note(version, false)
+    const lapses = this.#lapsesOf(name)
+    if (lapses === undefined) return
+    lapses.claims = lapses.claims.filter(({ token, timestamp }) => !isCancelled(token, timestamp, tokenTombstones))
+  }
+
+  #lapsesOf(name: Name): Lapses | undefined {
+    return this.#lapsed.size === 0 ? undefined : this.#lapsed.get(idOf(name))
   }
 
   #heldBy(id: string, member: string, timestamp: HybridTime): Held | undefined {
@@ -115,25 +170,32 @@ export class Turns {
     return held?.member === member && held.timestamp === timestamp ? held : undefined
   }
 
+  /** Gives a free turn to the first waiting request that can take it. */
+  #offer(id: string): void {
+    for (const waiter of this.#waiting.get(id) ?? []) if (!this.#held.has(id)) waiter.wake(true)
+  }
+
   #lapseIfOverdue(id: string, now: number): void {
     const held = this.#held.get(id)
-    if (held === undefined || now < held.lapsesAt) return
+    if (held !== undefined && now >= held.lapsesAt) this.#lapse(id, held)
+  }
+
+  #lapse(id: string, { timestamp, claim }: Held): void {
+    let claims = this.#lapsed.get(id)?.claims ?? NO_CLAIMS
+    if (claim !== undefined && claim.replaces !== null)
+      claims = [...claims, { token: claim.token, timestamp, replaces: claim.replaces }].slice(-CLAIMS_MAX)
     this.#held.delete(id)
     this.#lapsed.delete(id)
-    this.#lapsed.set(id, held.timestamp)
-    forgetOldest(this.#lapsed)
+    this.#lapsed.set(id, { timestamp, claims })
+    if (this.#lapsed.size <= LAPSED_KEYS_MAX) return
+    // A tenth goes at once, because finding the first entry of a table with many deleted ones is slow.
+    for (const oldest of this.#lapsed.keys().take(LAPSED_KEYS_MAX / 10)) this.#lapsed.delete(oldest)
   }
 
   #lapseUnwanted(now: number): void {
     for (const [id, held] of this.#held) {
       if (now < held.lapsesAt + UNWANTED_MS) return
-      this.#lapseIfOverdue(id, now)
+      this.#lapse(id, held)
     }
   }
-}
-
-/** Forgets a tenth at once, because finding the first entry of a table with many deleted ones is slow. */
-function forgetOldest(remembered: Set<string> | Map<string, unknown>): void {
-  if (remembered.size <= REMEMBERED_MAX) return
-  for (const key of remembered.keys().take(REMEMBERED_MAX / 10)) remembered.delete(key)
 }

@@ -3,7 +3,7 @@
 //
 // Invariant: a write that the replica has already seen is never refused.
 
-import { hasLastingToken, isSameKey, liveOf, tokenUseOf } from '../../core/causality/attempts.ts'
+import { hasLastingToken, haveOtherBodies, isSameKey, liveOf, tokenUseOf } from '../../core/causality/attempts.ts'
 import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
 import { isLeaseWrite } from '../../core/causality/lease-write.ts'
 import {
@@ -169,5 +169,5 @@ function hasIdempotencyMismatch(version: Version, { versions, tokenTombstones }:
   const used = hasLastingToken(version) ? tokenUseOf(version) : null
   if (used === null) return false
   const attempts = [...versions.map(tokenUseOf), ...tokenTombstones]
-  return attempts.some((other) => other && other.fingerprint !== used.fingerprint && isSameKey(used, other))
+  return attempts.some((other) => other && haveOtherBodies(used, other) && isSameKey(used, other))
 }

@@ -25,7 +25,7 @@ import {
   textOf,
   TRAILING_FLAG,
 } from './layout.ts'
-import { TURN_REQUEST } from './turn-messages.ts'
+import { TURN_NOTES, TURN_REQUEST } from './turn-messages.ts'
 
 /**
  * Whether the replica is bootstrapping. `'resyncing'` means that it is not, but that a crash may have lost writes to
@@ -129,6 +129,7 @@ export const READ = {
      * before they serve reads.
      */
     predatesMove: OPTIONAL_FLAG,
+    turnNotes: optional(TURN_NOTES),
   }),
 }
 export type ReadRequest = Message<'read', typeof READ.request>

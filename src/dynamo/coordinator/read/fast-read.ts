@@ -22,6 +22,7 @@ import { type Call, sizeOf } from '../calls.ts'
 import type { Item } from '../../../core/receiver.ts'
 import type { EarlyHedges } from '../replicas/early-hedges.ts'
 import type { FanOut, Timed } from '../replicas/fan-out.ts'
+import type { Queued } from '../replicas/single-requests.ts'
 import { AdoptableRequests } from './adoptable-requests.ts'
 import { type KeyPlan, keyNameIn } from '../plan.ts'
 import { afterFastAnswer, type FastReadState } from './read-decisions.ts'
@@ -31,11 +32,19 @@ import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './round-after-fast-read.ts'
 import type { Answered, Expectation, ReadAnswer, ReplicaRead } from '../replicas/replica-answers.ts'
 
+/** Sends the requests of a read that takes the key's turn (`write/turn.ts`). */
+export interface TurnReader {
+  readOwnCopy(): LocalRead | 'needs-full-read'
+  /** See `Replicas.queueRead`. */
+  queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>, isPaxosRead: boolean): boolean
+}
+
 export interface ReadRules {
   /** The number of replicas that must agree. */
   readonly quorum: number
   /** Whether the replicas are read as the acceptors of an atomic bucket, so that only their votes count. */
   readonly isPaxosRead: boolean
+  readonly turn?: TurnReader | undefined
   /**
    * Answers the item at this index of the call from the agreed state, or returns false if a full round is needed.
    * `latestMs` is the time of the most advanced clock among this node and the replicas that have answered.
@@ -67,23 +76,19 @@ export class ReadFastPath {
   readonly #catchingUp: ReadonlySet<string>
 
   constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: ReadCall, rules: ReadRules) {
-    const { isPaxosRead, quorum } = rules
+    const { isPaxosRead, quorum, turn } = rules
     this.deps = deps
     this.batch = batch
     this.plan = plan
     this.rules = rules
     this.#catchingUp = catchingUpFor(deps.replicas, quorum, plan.n)
-    this.replicasToAsk = !isPaxosRead && asksAll(deps, plan) ? plan.n : quorum
+    this.replicasToAsk = !isPaxosRead && !turn && asksAll(deps, plan) ? plan.n : quorum
     const mayRepair = this.replicasToAsk > quorum
     const isSingleKeyCall = sizeOf(call) === 1
     const needsContext = call.options.ignoresContext !== true
     this.withSeen = !isPaxosRead && (mayRepair || isSingleKeyCall || needsContext)
-    this.#readLocalCopy = deps.replicas.localReader(plan.name.bucket, {
-      isPaxosRead,
-      withSeen: this.withSeen,
-      copies: true,
-      loadBytesLeft: Infinity,
-    })
+    const how = { isPaxosRead, withSeen: this.withSeen, copies: true, loadBytesLeft: Infinity }
+    this.#readLocalCopy = turn ? () => turn.readOwnCopy() : deps.replicas.localReader(plan.name.bucket, how)
   }
 
   /** Starts the read of one item. Returns false, having done nothing, if it needs a full round anyway. */
@@ -201,9 +206,9 @@ class FastRead extends AdoptableRequests<ReadAnswer> implements Timed, ReplicaRe
 
   #tryAsk(member: string): boolean {
     const { deps, rules } = this.#fastPath
-    if (!deps.replicas.queueRead(member, this, rules.isPaxosRead)) return false
-    this.noteAsked(member)
-    return true
+    const isQueued = (rules.turn ?? deps.replicas).queueRead(member, this, rules.isPaxosRead)
+    if (isQueued) this.noteAsked(member)
+    return isQueued
   }
 
   protected onReply(reply: ReadAnswer, member: string): void {

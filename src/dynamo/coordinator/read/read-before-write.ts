@@ -2,20 +2,34 @@
 
 import type { KeyPlan } from '../plan.ts'
 import { RequestBatch } from '../request-batch.ts'
-import { ReadFastPath } from './fast-read.ts'
+import { ReadFastPath, type TurnReader } from './fast-read.ts'
 import {
   agreedResult,
   type ReadingDeps,
   type ReadParams,
   type ReadUnderSettings,
   readUnderCurrentSettings,
+  type SetUpRound,
 } from './quorum-read.ts'
 import { roundAfterFastRead } from './round-after-fast-read.ts'
 
-export function readBeforeWrite(deps: ReadingDeps, plan: KeyPlan, params: ReadParams): Promise<ReadUnderSettings> {
-  // The fast path asks for no turn, and does not report eviction marks, which a write must follow.
-  const needsRound = params.explanation || params.mustInclude || params.setUpFirst || plan.settings.eviction
-  if (needsRound) return readUnderCurrentSettings(deps, plan, params)
+/** The turn in which a conditional write reads. It keeps the answers of the fast path for the round that may follow. */
+export interface ReadInTurn extends TurnReader {
+  /** Whether a replica was asked before the read, which must then begin with that one. */
+  readonly hasAsked: boolean
+  setUpRound: SetUpRound
+}
+
+export function readBeforeWrite(
+  deps: ReadingDeps,
+  plan: KeyPlan,
+  params: Omit<ReadParams, 'setUpFirst'>,
+  turn?: ReadInTurn,
+): Promise<ReadUnderSettings> {
+  const readInRounds = (setUpFirst = turn?.setUpRound): Promise<ReadUnderSettings> =>
+    readUnderCurrentSettings(deps, plan, { ...params, setUpFirst })
+  // The fast path does not report eviction marks, which a write must follow.
+  if (params.explanation || params.mustInclude || plan.settings.eviction || turn?.hasAsked) return readInRounds()
   return new Promise((resolve) => {
     const batch = new RequestBatch(deps)
     const readPlan = params.readPlanOf(plan)
@@ -24,14 +38,14 @@ export function readBeforeWrite(deps: ReadingDeps, plan: KeyPlan, params: ReadPa
     const fastPath = new ReadFastPath(deps, batch, readPlan, call, {
       quorum: readPlan.r,
       isPaxosRead: false,
+      turn,
       conclude: (_at, keyState, nowMs, latestMs) => {
         const found = agreedResult(deps, readPlan, batch.startedAt, keyState, nowMs, latestMs)
         if (found !== null) resolve({ plan, found })
         return found !== null
       },
-      continueInRound: (_at, sent) =>
-        resolve(readUnderCurrentSettings(deps, plan, { ...params, setUpFirst: roundAfterFastRead(sent, batch) })),
+      continueInRound: (_at, sent) => resolve(readInRounds(turn?.setUpRound ?? roundAfterFastRead(sent, batch))),
     })
-    if (!fastPath.tryStart(plan.name, 0)) resolve(readUnderCurrentSettings(deps, plan, params))
+    if (!fastPath.tryStart(plan.name, 0)) resolve(readInRounds())
   })
 }

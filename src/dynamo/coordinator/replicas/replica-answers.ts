@@ -14,7 +14,7 @@ import type { KeyName } from '../../../core/ring/partition.ts'
 import { QuorateError } from '../../../errors.ts'
 import { type BatchedRead, type BatchedWrite, USUAL_WRITES } from '../../../support/protocol/batch-messages.ts'
 import type { ReadReply } from '../../../support/protocol/key-messages.ts'
-import type { TurnRequest } from '../../../support/protocol/turn-messages.ts'
+import type { TurnNotes, TurnRequest } from '../../../support/protocol/turn-messages.ts'
 import type { Hinted, LocalReadResult } from '../../replica/replica-service.ts'
 import type { Refused } from '../../replica/replica.ts'
 import type { Written } from '../../replica/write-reply.ts'
@@ -67,6 +67,7 @@ export type ReadAnswer =
       readonly evictedUpTo?: HybridTime | undefined
       /** A hybrid time that the replica has reached. */
       readonly time: HybridTime
+      readonly turnNotes?: TurnNotes | undefined
     }
   | RequestFailure
 
@@ -81,7 +82,7 @@ export interface ReplicaRead {
   /** See `ReadRequest.ownCopyOnly`. It needs `mustInclude`. */
   readonly ownCopyOnly?: boolean | undefined
   /** See `ReadRequest.turn`. */
-  readonly turn?: TurnRequest
+  readonly turn?: TurnRequest | undefined
   /** The client's `traceparent`. */
   readonly trace?: string | null
 }
@@ -172,8 +173,19 @@ export function batchedWriteAnswer(write: OutgoingWrite, result: BatchedWrite | 
 
 export function localReadAnswer(localRead: LocalReadResult, time: HybridTime): ReadAnswer {
   if (localRead.type === 'refused') return localRead
-  const { keyState, missing, bootstrapping, resyncing, predatesMove, evictedUpTo } = localRead
-  return { type: 'answered', keyState, same: false, missing, bootstrapping, resyncing, predatesMove, evictedUpTo, time }
+  const { keyState, missing, bootstrapping, resyncing, predatesMove, evictedUpTo, turnNotes } = localRead
+  return {
+    type: 'answered',
+    keyState,
+    same: false,
+    missing,
+    bootstrapping,
+    resyncing,
+    predatesMove,
+    evictedUpTo,
+    time,
+    turnNotes,
+  }
 }
 
 export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply, time: HybridTime): ReadAnswer {
@@ -189,6 +201,7 @@ export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply
     evictedUpTo: evictedUpToIn(reply.digest),
     // Use the time that the replica reports: it does not adopt the time in the request if that is too far ahead.
     time,
+    turnNotes: reply.turnNotes,
   }
 }
 
@@ -211,6 +224,7 @@ export function batchedReadAnswer(
       predatesMove: false,
       evictedUpTo: same ? undefined : evictedUpToIn(result.digest),
       time,
+      turnNotes: undefined,
     }
   } catch (error) {
     return requestFailureOf(error)

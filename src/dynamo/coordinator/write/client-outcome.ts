@@ -3,6 +3,7 @@
 // Invariant: a returned context never covers a live version that the client was not shown.
 
 import { hasLastingToken } from '../../../core/causality/attempts.ts'
+import { isBriefToken } from '../../../core/causality/conditional-tokens.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
 import { sameDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
@@ -75,7 +76,7 @@ export function storedOutcome(
 
 function isCreation(version: Version, hadLiveValue: boolean | null, context: CausalContext): boolean {
   // A retry must report the same outcome as the first attempt, so an idempotent write takes it from its token.
-  if (hasLastingToken(version)) return !version.token.replaces
+  if (version.token && (hasLastingToken(version) || isBriefToken(version.token))) return !version.token.replaces
   // If no replica can tell, a client that had seen nothing is taken to have created the key.
   return hadLiveValue === null ? context.seen.isEmpty : !hadLiveValue
 }
@@ -101,7 +102,14 @@ export function deletedOutcome(
   const { result, effectivePlan } = written
   const { version } = written.attempt
   const receipt = receiptOfVersion(written)
-  if (result.verdict.state === 'failed') return writeFailure(effectivePlan, result, diagnosticsOf(receipt, explanation))
+  if (result.verdict.state === 'failed') {
+    const isFirst = written.attempt.intent === 'client'
+    return writeFailure(
+      effectivePlan,
+      isFirst ? result : withUnknownOutcome(result),
+      diagnosticsOf(receipt, explanation),
+    )
+  }
   return {
     type: 'deleted',
     version: version.dot,

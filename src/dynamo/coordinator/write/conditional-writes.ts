@@ -1,86 +1,170 @@
 // Runs the conditional writes of `siblings` and `lww` buckets, each in a turn of its key (`turn.ts`).
 //
-// The writes of one key take turns on this node first, so a replica has at most one contender from each node. A write
-// that has met no other asks the replicas for their turns at once, which costs no round trip. If one refuses, the write
-// gives up the others, and waits for them in an order that cannot deadlock.
+// A write that meets no other asks the replicas for their turns with its read, which costs no round trip. Once it has met
+// one, it first reads without a turn. G27 concerns only the writes that pass, so that read is enough to refuse a false
+// condition, and the losers of a key never stand in the way of its winner. Of the other writes, one at a time on each node
+// waits for the turns, in an order that cannot deadlock.
 
 import { writesOf } from '../../../core/causality/attempts.ts'
+import { isBriefToken } from '../../../core/causality/conditional-tokens.ts'
 import { holds } from '../../../core/causality/key-state.ts'
+import type { IdempotencyToken } from '../../../core/causality/version.ts'
 import { effectiveQuorum } from '../../../core/quorum/level.ts'
+import type { Eventually } from '../../../core/receiver.ts'
 import { idOf } from '../../../core/ring/partition.ts'
+import { invariant } from '../../../errors.ts'
 import { sleep } from '../../../support/ports/clock.ts'
-import { Semaphore } from '../../../support/semaphore.ts'
 import { emptyResult, notStrict } from '../answers.ts'
 import type { DeleteOutcome, Failure, PutOutcome } from '../operations.ts'
 import { type KeyPlan, planAgain } from '../plan.ts'
 import type { ReadResult } from '../read/quorum-read.ts'
 import { quorumCall } from '../replicas/quorum-call.ts'
-import type { WriteAttempt } from './quorum-write.ts'
-import type { TimestampDeps } from './timestamps.ts'
-import { Turn } from './turn.ts'
+import { type ConditionalOptions, mustRuleOutEarlierAttempt, termsOf, tokenOf } from './conditional-terms.ts'
+import { Contenders } from './contenders.ts'
+import type { ExpiryRecorder } from './expiry-recorder.ts'
+import { writeAgain, type WrittenVersion } from './new-version.ts'
+import { type PutBase, readBase } from './put-base.ts'
+import type { StartedRequest, WriteAttempt } from './quorum-write.ts'
+import { Turn, type TurnDeps } from './turn.ts'
 import { TurnWrite } from './turn-write.ts'
 
 type Outcome = PutOutcome | DeleteOutcome
+
+/** A conditional PUT or DELETE. */
+export interface ConditionalWrite<T extends Outcome> {
+  readonly started: StartedRequest
+  readonly options: ConditionalOptions
+  /** Writes a new version, once the condition has held for `read`. There is no turn if the condition cannot be exact. */
+  write(base: PutBase, read: ReadResult, inTurn?: TurnWrite): Promise<T>
+  /** The outcome of a retry that has replicated an earlier attempt. */
+  outcomeOfRetry(started: StartedRequest, written: WrittenVersion): Eventually<T>
+}
 
 /** The longest pause before a further try. It is random, so that writers who have collided do not collide again. */
 const RETRY_MS_MAX = 20
 
 export class ConditionalWrites {
-  readonly #deps: TimestampDeps
-  /** For each key with a conditional write in progress, the queue of those writes. */
-  readonly #queues = new Map<string, Semaphore>()
+  readonly #deps: TurnDeps
+  readonly #expiries: ExpiryRecorder
+  /** By key, for the keys with a conditional write in progress. */
+  readonly #contenders = new Map<string, Contenders>()
 
-  constructor(deps: TimestampDeps) {
+  constructor(deps: TurnDeps, expiries: ExpiryRecorder) {
     this.#deps = deps
+    this.#expiries = expiries
   }
 
-  /** Calls `write` with a turn, until it has an outcome. It gets none if the condition cannot be exact. */
-  async run<T extends Outcome>(
-    plan: KeyPlan,
-    valueBytes: number,
-    write: (inTurn: TurnWrite | undefined) => Promise<T>,
-  ): Promise<T> {
-    const { clock, hedgeMs } = this.#deps
-    if (!hasMajorityQuorums(plan)) return withoutStrict(await write(undefined))
+  async run<T extends Outcome>(write: ConditionalWrite<T>): Promise<T | Failure> {
+    const { plan } = write.started
+    const token = tokenOf(this.#deps, plan, write.options)
+    if (!hasMajorityQuorums(plan)) return withoutStrict(await this.#writeWithoutTurn(write, token))
 
-    // A write that is sent just before its deadline would have an unknown outcome.
-    const lastTryAt = plan.deadlineAt - Math.min(hedgeMs, plan.options.timeoutMs / 4)
     const id = idOf(plan.name)
-    const queue = this.#queues.get(id) ?? new Semaphore(1)
-    this.#queues.set(id, queue)
-    const isContended = queue.weight > 0
-    const place = await queue.reserveWithin(1, Math.max(0, lastTryAt - clock.monotonic()), clock)
+    let contenders = this.#contenders.get(id)
+    if (contenders === undefined) this.#contenders.set(id, (contenders = new Contenders()))
+    contenders.count++
     try {
-      for (let tries = 1; ; tries++) {
-        const turn = new Turn(this.#deps, plan, valueBytes)
-        if (place === null) turn.refuse()
-        else if (isContended || tries > 1) await turn.queue()
-        const outcome = await this.#try(turn, write)
-        const wasInTheWay = outcome.type === 'quorum-not-met' && turn.wasRefused && !turn.mayBeStored
-        if (!wasInTheWay || place === null || clock.monotonic() >= lastTryAt) return outcome
-        if (tries > 1) await sleep(clock, this.#deps.random.next() * RETRY_MS_MAX)
-      }
+      const outcome = contenders.count === 1 ? await this.#try(write, token, contenders, false) : null
+      return outcome ?? (await this.#contend(write, token, contenders))
     } finally {
-      place?.[Symbol.dispose]()
-      if (queue.weight === 0 && this.#queues.get(id) === queue) this.#queues.delete(id)
+      if (--contenders.count === 0) this.#contenders.delete(id)
     }
   }
 
-  async #try<T>(turn: Turn, write: (inTurn: TurnWrite) => Promise<T>): Promise<T> {
-    const inTurn = new TurnWrite(this.#deps, turn)
+  /** Checks the condition whenever another write may have changed the key, and tries again while it holds. */
+  async #contend<T extends Outcome>(
+    write: ConditionalWrite<T>,
+    token: IdempotencyToken | null,
+    contenders: Contenders,
+  ): Promise<T | Failure> {
+    const { clock, hedgeMs, random } = this.#deps
+    const { started, options } = write
+    const { plan } = started
+    const { precondition } = options
+    const matchesAnyValue = precondition.type === 'match' && precondition.etags === '*'
+    const lastTryAt = plan.deadlineAt - Math.min(hedgeMs, plan.options.timeoutMs / 4)
+    for (let needsCheck = true; clock.monotonic() < lastTryAt;) {
+      if (needsCheck) {
+        const look = new Turn(this.#deps, plan, { ...termsOf(this.#deps, plan, options, token), holdMs: 0 })
+        const base = await readBase(this.#deps, started, options, token, this.#expiries, look)
+        if ('type' in base) return base
+      }
+      if (contenders.isOneTrying) {
+        const hasStoredValue = await contenders.endOfTry(clock, lastTryAt)
+        needsCheck = !(matchesAnyValue && hasStoredValue)
+        continue
+      }
+      const outcome = await this.#try(write, token, contenders, true)
+      if (outcome !== null) return outcome
+      needsCheck = true
+      await sleep(clock, random.next() * RETRY_MS_MAX)
+    }
+    return withoutTurn(plan, null, 'not-applied')
+  }
+
+  /** Takes a turn and writes in it. Returns null if another writer was in the way, and nothing was stored. */
+  async #try<T extends Outcome>(
+    write: ConditionalWrite<T>,
+    token: IdempotencyToken | null,
+    contenders: Contenders,
+    waitsForTurns: boolean,
+  ): Promise<T | Failure | null> {
+    const deps = this.#deps
+    const { started, options } = write
+    const turn = new Turn(deps, started.plan, termsOf(deps, started.plan, options, token))
+    const inTurn = new TurnWrite(deps, turn)
+    let outcome: T | Failure | undefined
+    contenders.beginTry()
     try {
-      return await write(inTurn)
+      if (waitsForTurns) await turn.queue()
+      const base = await readBase(deps, started, options, token, this.#expiries, turn)
+      outcome = 'type' in base ? base : await this.#writeInTurn(write, base, inTurn)
+      return outcome.type === 'quorum-not-met' && turn.wasRefused && !turn.mayBeStored ? null : outcome
     } finally {
       inTurn.end()
       turn.end()
+      contenders.endTry(outcome?.type === 'stored')
     }
+  }
+
+  async #writeInTurn<T extends Outcome>(
+    write: ConditionalWrite<T>,
+    base: PutBase,
+    inTurn: TurnWrite,
+  ): Promise<T | Failure> {
+    const { started, attempt, context, token, read } = base
+    const { plan } = started
+    const { turn } = inTurn
+    invariant(read !== null, 'a conditional write has read its key')
+    if (attempt !== null) {
+      const again = await this.#prepareRetry(plan, attempt, read, inTurn)
+      return 'type' in again
+        ? again
+        : write.outcomeOfRetry(started, await writeAgain(this.#deps, started, again, context))
+    }
+    if (!(await turn.confirm(read))) return withoutTurn(plan, turn, 'not-applied')
+    if (mustRuleOutEarlierAttempt(write.options, token) && !(await turn.rulesOutEarlierAttempt()))
+      return turn.wasRefused ? withoutTurn(plan, turn, 'not-applied') : undecidedRetry(plan)
+    return write.write(base, read, inTurn)
+  }
+
+  async #writeWithoutTurn<T extends Outcome>(
+    write: ConditionalWrite<T>,
+    token: IdempotencyToken | null,
+  ): Promise<T | Failure> {
+    const base = await readBase(this.#deps, write.started, write.options, token, this.#expiries)
+    if ('type' in base) return base
+    const { started, attempt, context, read } = base
+    invariant(read !== null, 'a conditional write has read its key')
+    if (attempt === null) return write.write(base, read)
+    return write.outcomeOfRetry(started, await writeAgain(this.#deps, started, attempt, context))
   }
 
   /**
    * Decides how a retry sends the earlier attempt that its read has found. That attempt may have missed its majority,
    * while another writer passed. So it succeeds only if it has passed, or is the key's only write and can pass now.
    */
-  async prepareRetry(
+  async #prepareRetry(
     plan: KeyPlan,
     attempt: WriteAttempt,
     read: ReadResult,
@@ -90,7 +174,9 @@ export class ConditionalWrites {
     const { version, keyState } = attempt
     if (version.token !== null && (await this.#hasPassed(plan, version.token.id, turn))) return attempt
     const isOnlyWrite = holds(keyState.versions, version.dot) && writesOf(keyState.versions).length === 1
-    return isOnlyWrite && (await turn.confirm(read)) ? { ...attempt, inTurn } : withoutTurn(plan, turn, 'unknown')
+    if (isOnlyWrite && (await turn.confirm(read))) return { ...attempt, inTurn }
+    // Only an absent replica could still tell, and the client's call is not to wait for that one.
+    return !isOnlyWrite && isBriefToken(version.token) ? undecidedRetry(plan) : withoutTurn(plan, turn, 'unknown')
   }
 
   /**
@@ -112,6 +198,7 @@ export class ConditionalWrites {
         if (isProven(some)) return 'enough'
         return turn.isMajority((member) => some.has(member)) ? 'doubtful' : 'open'
       },
+      isSlow: (member) => replicas.hedges.silent.has(member),
     })
     return isProven(answers)
   }
@@ -126,12 +213,17 @@ function withoutStrict<T extends Outcome>(outcome: T): T {
   return { ...outcome, receipt: notStrict(outcome.receipt) }
 }
 
+/** The failure of a retry if the replicas cannot tell what has become of an earlier attempt. */
+function undecidedRetry(plan: KeyPlan): Failure {
+  return { type: 'retry-too-old', ...emptyResult(plan, plan.w) }
+}
+
 /** The failure of a conditional write that could not get the turns of a majority. */
-export function withoutTurn(plan: KeyPlan, turn: Turn, outcome: 'not-applied' | 'unknown'): Failure {
+function withoutTurn(plan: KeyPlan, turn: Turn | null, outcome: 'not-applied' | 'unknown'): Failure {
   const required = effectiveQuorum('quorum', plan.n)
   const replicas = plan.writeTargets.map((node) => ({
     node,
-    answer: turn.counts(node) ? 'not-asked' : 'refused:no-turn',
+    answer: turn?.counts(node) ? 'not-asked' : 'refused:no-turn',
   }))
   return {
     type: 'quorum-not-met',

@@ -13,9 +13,8 @@ import type { ReadResult } from '../read/quorum-read.ts'
 import type { WriteAttempt } from './quorum-write.ts'
 
 /** The client's context, or null if the DELETE supersedes whatever its read finds. */
-export function givenContextOf({ context, precondition }: DeleteOptions): CausalContext | null {
-  if (context === undefined || context === 'latest' || precondition) return null
-  return context
+export function givenContextOf({ context }: DeleteOptions): CausalContext | null {
+  return context === undefined || context === 'latest' ? null : context
 }
 
 /**

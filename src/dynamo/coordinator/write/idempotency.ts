@@ -6,6 +6,10 @@ import { hashOfFields, hashOfLongBytes, hexOf } from '../../../core/hash64.ts'
 import type { Content, IdempotencyToken } from '../../../core/causality/version.ts'
 import type { WriteNumber } from '../../../core/write-number.ts'
 
+export function tokenIdOf(bucket: string, key: string, idempotencyKey: string): string {
+  return hexOf(hashOfFields(['tag', bucket, key, idempotencyKey]))
+}
+
 export function idempotencyTokenOf(
   bucket: string,
   key: string,
@@ -16,7 +20,7 @@ export function idempotencyTokenOf(
   const meta = [...content.meta].sort(([a], [b]) => (a < b ? -1 : 1)).flat()
   const bytes = hexOf(hashOfLongBytes(content.bytes))
   return {
-    id: hexOf(hashOfFields(['tag', bucket, key, idempotencyKey])),
+    id: tokenIdOf(bucket, key, idempotencyKey),
     fingerprint: hexOf(hashOfFields(['body', content.contentType, ...meta, bytes])).slice(0, 8),
   }
 }

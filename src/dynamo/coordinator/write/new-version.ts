@@ -15,6 +15,7 @@ import { policyOf } from '../../../core/causality/merge-policy.ts'
 import type { PartitionId } from '../../../core/ring/partition.ts'
 import { answerContext, emptyResult, fits, isSmall } from '../answers.ts'
 import { invariant } from '../../../errors.ts'
+import { cancelLapsed } from './cancellations.ts'
 import { outsideFence } from './fence.ts'
 import type { Failure, PutOptions } from '../operations.ts'
 import { defaultLifetimeMs, type KeyPlan } from '../plan.ts'
@@ -117,7 +118,12 @@ function allocateAndWrite(
   return write(deps, started, attempt).then(({ result, effectivePlan, hadLiveValue }) => {
     const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven: mayLackVersion(read, skew) }
 
-    // 3. In `lww`, make sure that no earlier write has a greater timestamp.
+    // 3. Cancel the conditional writes in whose place this one has passed.
+    const lapsed = draft.inTurn?.turn.lapsedClaims
+    if (lapsed?.length && read && result.verdict.state === 'met')
+      return cancelLapsed(deps, effectivePlan, attempt, read, lapsed).then(() => written)
+
+    // 4. In `lww`, make sure that no earlier write has a greater timestamp.
     if (orderOfWrite(settings, written, read, skew) !== 'may-be-superseded') return written
     if (draft.inTurn) return { ...written, isUnproven: true }
     return reissueIfSuperseded(deps, { ...started, plan: effectivePlan }, draft, written, sentAt)

@@ -1,11 +1,12 @@
 // Finds the base of a PUT: either the context that the new version supersedes, or an earlier attempt of the same write.
 // The key is read for that if the PUT has a precondition, may repeat an earlier attempt, or has `latest` in place of a
-// context. `latest` asks to supersede whatever the key holds.
+// context. `latest` asks to supersede whatever the key holds. A conditional DELETE finds its base in the same way.
 //
-// Invariant: an attempt never supersedes another attempt of the same write, unless that one has a provisional token.
+// Invariant: an attempt never supersedes another attempt of the same write, unless that one is the first of a fenced write.
 
 import {
   hasLastingToken,
+  haveOtherBodies,
   provisionalTokenOf,
   TOKEN_TOMBSTONES_MAX,
   type TokenTombstone,
@@ -14,6 +15,7 @@ import {
   tokenUseOf,
   writesOf,
 } from '../../../core/causality/attempts.ts'
+import { BRIEF_WINDOW_MS, isBriefToken } from '../../../core/causality/conditional-tokens.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
 import type { DotSet } from '../../../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
@@ -26,7 +28,7 @@ import { diagnosticsOf, type Explanation } from '../explanation.ts'
 import { isFencedRetry, tokenOfFence } from './fence.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './paused-writes.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
-import type { Failure, PutOptions } from '../operations.ts'
+import type { DeleteOptions, Failure, PutOptions } from '../operations.ts'
 import { baseReadPlan, byPrimaries, withHalfTimeout, type KeyPlan } from '../plan.ts'
 import { countReachable, linksToWrite } from '../replicas/quorum-reachability.ts'
 import {
@@ -34,9 +36,8 @@ import {
   readUnderCurrentSettings,
   type ReadingDeps,
   type ReadResult,
-  type SetUpRound,
 } from '../read/quorum-read.ts'
-import { readBeforeWrite } from '../read/read-before-write.ts'
+import { readBeforeWrite, type ReadInTurn } from '../read/read-before-write.ts'
 import type { WriteAttempt, StartedRequest } from './quorum-write.ts'
 
 export interface PutBase {
@@ -50,6 +51,14 @@ export interface PutBase {
   readonly read: ReadResult | null
 }
 
+export type WriteOptions = PutOptions | DeleteOptions
+
+/** The turn of a conditional write, as far as its base needs it. */
+export interface BaseTurn extends ReadInTurn {
+  /** An earlier attempt with a brief token that one of the replicas remembers. It has no content. */
+  readonly rememberedAttempt: Version | null
+}
+
 /** The base of a PUT that supersedes what the client's context has seen, or null if the key must be read first. */
 export function givenBase(started: StartedRequest, options: PutOptions): PutBase | null {
   const { context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
@@ -59,27 +68,27 @@ export function givenBase(started: StartedRequest, options: PutOptions): PutBase
 }
 
 /** The token by which the PUT finds its earlier attempts. Null if it can have none. */
-function lastingTokenOf(plan: KeyPlan, options: PutOptions): IdempotencyToken | null {
+export function lastingTokenOf(plan: KeyPlan, options: PutOptions): IdempotencyToken | null {
   const { bucket, key, content, idempotencyKey } = options
   if (idempotencyKey !== undefined) return idempotencyTokenOf(bucket, key, idempotencyKey, content)
   return isFencedRetry(options) ? tokenOfFence(plan, options) : null
 }
 
 /** The provisional token of a first attempt, if it needs one. */
-function firstTokenOf(plan: KeyPlan, options: PutOptions): AttemptToken | null {
-  const token = isFencedRetry(options) ? null : tokenOfFence(plan, options)
+function firstTokenOf(plan: KeyPlan, options: WriteOptions): AttemptToken | null {
+  const token = isFencedRetry(options) || !('content' in options) ? null : tokenOfFence(plan, options)
   return token && provisionalTokenOf(token)
 }
 
 export async function readBase(
   deps: HeldUpDeps,
   started: StartedRequest,
-  options: PutOptions,
+  options: WriteOptions,
+  idempotencyToken: IdempotencyToken | null,
   expiries: Pick<ExpiryRecorder, 'record'>,
-  setUpFirst?: SetUpRound,
+  turn?: BaseTurn,
 ): Promise<PutBase | Failure> {
-  const idempotencyToken = lastingTokenOf(started.plan, options)
-  const base = await findBase(deps, started, options, idempotencyToken, expiries, setUpFirst)
+  const base = await findBase(deps, started, options, idempotencyToken, expiries, turn)
   if ('type' in base) return base
   const isNewIdempotentWrite = idempotencyToken !== null && base.attempt === null
   if (!isNewIdempotentWrite || heldSince(deps.pauses, options) === null) return base
@@ -93,7 +102,8 @@ export async function readBase(
   if (fresh && earlier && earlier !== 'mismatch')
     return baseForRetry(base.started, fresh.found, earlier, clientContextOf(options.context))
   const timesMs = keyState.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp))
-  const window = { timesMs, lengthMax: TOKEN_TOMBSTONES_MAX, endsWithValue: false }
+  const forgottenUpToMs = isBriefToken(idempotencyToken) ? deps.clock.now() - BRIEF_WINDOW_MS : 0
+  const window = { timesMs, lengthMax: TOKEN_TOMBSTONES_MAX, forgottenUpToMs, endsWithValue: false }
   return mayRepeat(deps, plan, options, fresh, () => window) ? heldUpRefusal(plan) : base
 }
 
@@ -104,10 +114,10 @@ function clientContextOf(given: PutOptions['context']): CausalContext {
 async function findBase(
   deps: ReadingDeps,
   { plan: first, explanation }: StartedRequest,
-  options: PutOptions,
+  options: WriteOptions,
   idempotencyToken: IdempotencyToken | null,
   expiries: Pick<ExpiryRecorder, 'record'>,
-  setUpFirst: SetUpRound | undefined,
+  turn: BaseTurn | undefined,
 ): Promise<PutBase | Failure> {
   const { context: given, precondition } = options
   const context = clientContextOf(given)
@@ -123,15 +133,13 @@ async function findBase(
   const readPlanOf = (plan: KeyPlan): KeyPlan =>
     baseReadPlan(supersedesRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
   const { plan, found } = mustSucceed
-    ? await readBeforeWrite(deps, first, { waitsForLinks: true, readPlanOf, mustInclude, explanation, setUpFirst })
+    ? await readBeforeWrite(deps, first, { waitsForLinks: true, readPlanOf, mustInclude, explanation }, turn)
     : await readCurrent(deps, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')
-    return mustSucceed
-      ? maybeApplied(found, asked)
-      : baseForNewAttempt(started, options, context, idempotencyToken, null)
+    return mustSucceed ? found : baseForNewAttempt(started, options, context, idempotencyToken, null)
   const { keyState } = found
-  const earlier = asked && attemptOf(keyState, asked)
+  const earlier = asked && (attemptOf(keyState, asked) ?? turn?.rememberedAttempt)
   if (earlier === 'mismatch')
     return { type: 'idempotency-mismatch', ...diagnosticsOf(readReceipt(plan, found), explanation) }
   if (earlier) return baseForRetry(started, found, earlier, context)
@@ -142,11 +150,6 @@ async function findBase(
     return { type: 'precondition-failed', etag, ...diagnosticsOf(readReceipt(plan, recorded), explanation) }
   }
   return baseForNewAttempt(started, options, supersedesRead ? contextOf(keyState) : context, idempotencyToken, found)
-}
-
-/** An idempotent write may have an earlier attempt that the failed read could not find, so its outcome is `unknown`. */
-function maybeApplied(failure: Failure, asked: TokenInRequest | null): Failure {
-  return asked !== null && failure.type === 'quorum-not-met' ? { ...failure, outcome: 'unknown' } : failure
 }
 
 /**
@@ -181,21 +184,22 @@ export async function readCurrent(
 /** The base for a new attempt. Its token records what the read found, however few replicas answered. */
 function baseForNewAttempt(
   started: StartedRequest,
-  options: PutOptions,
+  options: WriteOptions,
   context: CausalContext,
   idempotencyToken: IdempotencyToken | null,
   read: ReadResult | null,
 ): PutBase {
   if (idempotencyToken === null)
     return { started, context, attempt: null, token: firstTokenOf(started.plan, options), read }
-  // The id of a fence has no earlier use, and its token would be provisional with a context timestamp of 0.
-  const timestampMin =
-    options.idempotencyKey === undefined ? 1 : earlierUseExpiry(read?.keyState ?? EMPTY_KEY_STATE, idempotencyToken)
-  const token = {
-    ...idempotencyToken,
-    contextTimestamp: Math.max(context.timestamp, timestampMin),
-    replaces: read !== null && shown(read).length > 0,
-  }
+  const { id, fingerprint } = idempotencyToken
+  const replaces = read !== null && shown(read).length > 0
+  const isBrief = isBriefToken(idempotencyToken)
+  if (isBrief && options.retryAgeMs === undefined)
+    return { started, context, attempt: null, token: { id, fingerprint, contextTimestamp: 0, replaces }, read }
+  // Only a user's key can have an earlier use. Any other token would be provisional with a context timestamp of 0.
+  const isUsersKey = options.idempotencyKey !== undefined && !isBrief
+  const timestampMin = isUsersKey ? earlierUseExpiry(read?.keyState ?? EMPTY_KEY_STATE, idempotencyToken) : 1
+  const token = { id, fingerprint, contextTimestamp: Math.max(context.timestamp, timestampMin), replaces }
   return { started, context, attempt: null, token, read }
 }
 
@@ -217,20 +221,22 @@ interface TokenInRequest extends IdempotencyToken {
 /**
  * Finds an earlier attempt of this write: the earliest one that is still stored, or else the token tombstone of the
  * earliest one that was superseded or expired. Returns 'mismatch' if the idempotency key was used with a different
- * body. An attempt with a provisional token does not count: the key would forget it, and with it every other attempt.
+ * body. The first attempt of a fenced write does not count: the key would forget it, and with it every other attempt.
  */
 function attemptOf(keyState: KeyState, asked: TokenInRequest): Version | 'mismatch' | null {
   const isAttempt = (used: TokenInRequest | null): boolean => used !== null && isRetryOf(asked, used)
+  if (keyState.tokenTombstones.length === 0 && !keyState.versions.some(({ token }) => token?.id === asked.id))
+    return null
   const living = writesOf(keyState.versions).flatMap(({ write, attempts }) =>
     attempts.map((attempt) => ({ ...attempt, expiresAtMs: write.expiresAtMs })),
   )
   const duplicates = living
-    .filter((version) => hasLastingToken(version) && isAttempt(tokenUseOf(version)))
+    .filter((version) => (hasLastingToken(version) || isBriefToken(version.token)) && isAttempt(tokenUseOf(version)))
     .sort((a, b) => a.timestamp - b.timestamp)
   const dead = keyState.tokenTombstones.filter(isAttempt).sort((a, b) => a.timestamp - b.timestamp)
   if (duplicates.length + dead.length === 0) return null
-  const duplicate = duplicates.find(({ token }) => token?.fingerprint === asked.fingerprint)
-  const remains = dead.find(({ fingerprint }) => fingerprint === asked.fingerprint)
+  const duplicate = duplicates.find(({ token }) => token && !haveOtherBodies(token, asked))
+  const remains = dead.find((tombstone) => !haveOtherBodies(tombstone, asked))
   if (duplicate) return duplicate
   return remains ? versionFromTombstone(remains) : 'mismatch'
 }

@@ -34,7 +34,7 @@ export class TurnWrite implements DeliveryOrder {
 
   deliver(delivery: Delivery): void {
     const { member, isHint, request, send } = delivery
-    if (isHint ? this.#hasPassed : this.turn.storedAt.has(member) && this.turn.counts(member)) send(request)
+    if (isHint ? this.#hasPassed : this.turn.storedAt.includes(member) && this.turn.counts(member)) send(request)
     else if (this.#hasPassed) send({ ...request, payload: this.#withTurn(request.payload, PASSED) })
     else if (this.#isOver) giveUp(delivery)
     else if (!isHint && this.turn.counts(member)) this.#sendInTurn(delivery)
@@ -61,7 +61,7 @@ export class TurnWrite implements DeliveryOrder {
   }
 
   #isExpected(member: string): boolean {
-    if (this.turn.storedAt.has(member)) return this.turn.counts(member)
+    if (this.turn.storedAt.includes(member)) return this.turn.counts(member)
     return this.#storing.has(member) && !this.#deps.replicas.hedges.silent.has(member)
   }
 
@@ -85,7 +85,7 @@ export class TurnWrite implements DeliveryOrder {
     turn.mayBeStored = true
     const done = (answer: WriteAnswer): void => {
       this.#storing.delete(member)
-      if (answer.type === 'written') turn.storedAt.add(member)
+      if (answer.type === 'written') turn.storedAt.push(member)
       if (answer.type === 'refused' || answer.type === 'unreachable') turn.mayBeStored = --this.#unrefused > 0
       if (answer.type === 'refused' && answer.reason === 'no-turn') turn.wasRefused = true
       request.done(answer, member)

@@ -11,67 +11,122 @@
 //
 // Invariant: a replica is asked for a turn once, so its answer shows the key as it was while it gave that turn.
 
+import { isCancelled } from '../../../core/causality/conditional-tokens.ts'
+import { parseDot } from '../../../core/causality/dot.ts'
 import type { HybridTime } from '../../../core/causality/hybrid-clock.ts'
+import type { AttemptToken, Version } from '../../../core/causality/version.ts'
+import type { FeatureSupport } from '../../../core/feature-levels.ts'
 import { hasMajorityOf } from '../../../core/quorum/level.ts'
 import { race } from '../../../errors.ts'
+import type { LapsedClaim, TurnClaim, TurnNotes } from '../../../support/protocol/turn-messages.ts'
+import type { LocalRead } from '../../replica/replica.ts'
 import { type KeyPlan, planAgain } from '../plan.ts'
 import { type ReadResult, type RoundSetup, setUpRound, type SetUpRound } from '../read/quorum-read.ts'
 import { lastResorts, slowLast } from '../read/read-targets.ts'
 import type { Answered, ReadAnswer, ReplicaRead, RequestFailure } from '../replicas/replica-answers.ts'
+import type { Queued } from '../replicas/single-requests.ts'
+import type { BaseTurn } from './put-base.ts'
 import { latestKnown, type TimestampDeps } from './timestamps.ts'
+
+export interface TurnDeps extends TimestampDeps {
+  readonly featureLevels: FeatureSupport
+}
+
+export interface TurnTerms {
+  /** How long the writer keeps a turn that another one wants. With 0, it only reads, and takes no turn. */
+  readonly holdMs: number
+  readonly claim: TurnClaim | undefined
+  /** The write's token if it is brief, so that only the replicas' memory may know of an earlier attempt. */
+  readonly briefToken: AttemptToken | null
+}
 
 export const NO_TURN: RequestFailure = { type: 'refused', reason: 'no-turn' }
 
-/** How long a writer keeps a turn that another one wants: this, and the time to send its value over a narrow link. */
-const HOLD_MS = 1000
-const NARROW_LINK_BYTES_PER_MS = 100
+/** A write is sent only if this many times the duration of the last request to a replica is left. */
+const ROUND_TRIPS_LEFT_MIN = 1.5
+const NO_CLAIMS: readonly LapsedClaim[] = []
 
-interface Grant {
-  readonly answer: Answered
-  /** The replica's storage identity. A grant no longer counts once the member has another. */
-  readonly storage: string | undefined
+/** The request to one replica. */
+interface Request {
+  readonly member: string
+  answer: ReadAnswer | null
+  /** The replica's storage identity when it answered. Its turn no longer counts once the member has another. */
+  storage: string | undefined
+  readonly listeners: ((answer: ReadAnswer) => void)[]
 }
 
-export class Turn {
+export class Turn implements BaseTurn {
   readonly timestamp: HybridTime
   /** Whether a replica has refused this turn, so that another try may succeed. */
   wasRefused = false
   /** Whether a replica may hold the write. */
   mayBeStored = false
   /** The replicas that have stored the write in this turn. */
-  readonly storedAt: Set<string> = new Set()
-  readonly #deps: TimestampDeps
-  readonly #holdMs: number
+  readonly storedAt: string[] = []
+  readonly #deps: TurnDeps
+  readonly #terms: TurnTerms
   readonly #startedAt: number
-  readonly #asked = new Map<string, Promise<ReadAnswer>>()
-  readonly #grants = new Map<string, Grant>()
-  /** Resolves with the first refusal. */
-  readonly #refusal = Promise.withResolvers<ReadAnswer>()
+  readonly #requests: Request[] = []
+  /** The callbacks of the read's rounds, which the first refusal ends. */
+  #readers: ((answer: ReadAnswer) => void)[] = []
+  #notes: TurnNotes[] | null = null
+  #lastRequestMs = 0
   #plan: KeyPlan
   /** The read that the condition was checked against. */
   #read: ReadResult | null = null
 
-  constructor(deps: TimestampDeps, plan: KeyPlan, valueBytes: number) {
+  constructor(deps: TurnDeps, plan: KeyPlan, terms: TurnTerms) {
     this.#deps = deps
     this.#plan = plan
-    this.#holdMs = HOLD_MS + Math.ceil(valueBytes / NARROW_LINK_BYTES_PER_MS)
+    this.#terms = terms
     this.#startedAt = deps.clock.monotonic()
     this.timestamp = deps.hybrid.tick(deps.clock.now(), 0, deps.clockBoundMs)
   }
 
-  /** Sets up a read that takes the turns, and that fails as soon as one is refused. */
-  readonly setUpRead: SetUpRound = (deps, plan, round) => {
-    const setup = setUpRound(deps, plan, round)
-    const replicas: RoundSetup['replicas'] = {
-      reachable: (member) => deps.replicas.reachable(member),
-      read: (member, { expect }, _deadlineAt, done) => {
-        if (this.wasRefused) done(NO_TURN)
-        else void race([this.#ask(member, expect, 0), this.#refusal.promise]).then(done)
-      },
+  // ── the read ───────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  get hasAsked(): boolean {
+    return this.#requests.length > 0
+  }
+
+  readOwnCopy(): LocalRead | 'needs-full-read' {
+    const { answer } = this.#ask(this.#plan.self, null, 0)
+    return answer?.type === 'answered' && !answer.bootstrapping && !answer.resyncing ? answer : 'needs-full-read'
+  }
+
+  queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>): boolean {
+    if (!this.#deps.replicas.reachable(member)) return false
+    whenAnswered(this.#ask(member, read.payload.expect, 0), (answer) => read.done(answer, member))
+    return true
+  }
+
+  /** Sets up a round that takes the turns, and that fails as soon as one is refused. */
+  get setUpRound(): SetUpRound {
+    return (deps, plan, round) => {
+      const setup = setUpRound(deps, plan, round)
+      const replicas: RoundSetup['replicas'] = {
+        reachable: (member) => deps.replicas.reachable(member),
+        read: (member, { expect }, _deadlineAt, done) => this.#readInRound(member, expect, done),
+      }
+      if (!this.hasAsked) return { ...setup, replicas }
+      const primaries = setup.primaries.toSorted((a, b) => this.#rankOf(a) - this.#rankOf(b))
+      return { ...setup, replicas, primaries, askAll: false }
     }
-    if (this.#asked.size === 0) return { ...setup, replicas }
-    const rankOf = (member: string): number => Number(!this.#grants.has(member)) + Number(plan.overdue.has(member))
-    return { ...setup, replicas, primaries: setup.primaries.toSorted((a, b) => rankOf(a) - rankOf(b)), askAll: false }
+  }
+
+  #readInRound(member: string, expect: ReplicaRead['expect'], done: (answer: ReadAnswer) => void): void {
+    if (this.wasRefused) return done(NO_TURN)
+    const { promise, resolve } = Promise.withResolvers<ReadAnswer>()
+    this.#readers.push(resolve)
+    whenAnswered(this.#ask(member, expect, 0), resolve)
+    void promise.then(done)
+  }
+
+  /** A round begins with the replicas that have given their turns, and ends with those that are late or have failed. */
+  #rankOf(member: string): number {
+    const request = this.#requestTo(member)
+    if (request === undefined) return this.#plan.overdue.has(member) ? 2 : 1
+    return request.answer?.type === 'answered' ? 0 : 2
   }
 
   /**
@@ -87,45 +142,86 @@ export class Turn {
     const late = selfFirst.filter((member) => replicas.hedges.silent.has(member) || plan.overdue.has(member))
     const chosen = slowLast(selfFirst, new Set([...unwritable, ...late])).slice(0, plan.r)
     for (const member of chosen.toSorted()) {
-      const timeout = Promise.withResolvers<null>()
+      const { promise, resolve } = Promise.withResolvers<ReadAnswer | null>()
       const waitMs = this.#waitMs
-      const timer = clock.after(2 * waitMs, () => timeout.resolve(null))
-      const answer = await race([this.#ask(member, null, waitMs), timeout.promise])
+      const timer = clock.after(2 * waitMs, () => resolve(null))
+      whenAnswered(this.#ask(member, null, waitMs), resolve)
+      const answer = await promise
       timer.cancel()
       if (answer === null) plan.overdue.add(member)
       if (answer?.type !== 'answered') return
     }
   }
 
-  /** Makes this try fail without asking a replica. */
+  get rememberedAttempt(): Version | null {
+    const token = this.#terms.briefToken
+    const attempt = token && this.#notes?.find((notes) => notes.attempt !== null)?.attempt
+    const dot = attempt && parseDot(attempt.dot)
+    return dot ? { dot, timestamp: attempt.timestamp, expiresAtMs: null, token, content: null } : null
+  }
+
+  /** The turns that had lapsed at the replicas when they gave this one. */
+  get lapsedClaims(): readonly LapsedClaim[] {
+    return this.#notes?.flatMap(({ lapsed }) => lapsed) ?? NO_CLAIMS
+  }
+
+  // ── the write ──────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Makes this try fail. */
   refuse(): void {
     this.wasRefused = true
-    this.#refusal.resolve(NO_TURN)
+    for (const reader of this.#readers) reader(NO_TURN)
+    this.#readers = []
   }
 
   /**
    * Call once the condition holds for `read`. Returns whether enough turns are held to send the write. Those that are
    * missing, such as the turns of new replicas during a membership change, are taken first.
    */
-  async confirm(read: ReadResult): Promise<boolean> {
-    const { replicas, pauses } = this.#deps
+  confirm(read: ReadResult): boolean | Promise<boolean> {
     this.#read = read
-    const isEnough = (): boolean => this.isMajority((member) => this.counts(member))
-    if (!isEnough()) {
-      const missing = this.#plan.writeTargets.filter((member) => !this.counts(member) && replicas.reachable(member))
-      const enough = Promise.withResolvers<void>()
-      const asked = missing.map((member) => this.take(member).then(() => isEnough() && enough.resolve()))
-      await race([enough.promise, Promise.all(asked)])
-    }
+    const counts = (member: string): boolean => this.counts(member)
+    return this.isMajority(counts)
+      ? this.#maySend(read)
+      : this.#takeMajority(counts).then((has) => has && this.#maySend(read))
+  }
+
+  /** Call after `confirm`. Whether a majority would remember an earlier attempt, and none of them does. */
+  rulesOutEarlierAttempt(): Promise<boolean> {
+    return this.#takeMajority((member) => {
+      const notes = this.#grantOf(member)?.turnNotes
+      return this.counts(member) && !notes?.mayHaveForgotten && !notes?.attempt
+    })
+  }
+
+  /** Asks further replicas for their turns, until those that fit are a majority or all have answered. */
+  async #takeMajority(fits: (member: string) => boolean): Promise<boolean> {
+    if (this.isMajority(fits)) return true
+    const missing = this.#plan.writeTargets.filter((member) => !fits(member) && this.#deps.replicas.reachable(member))
+    const enough = Promise.withResolvers<void>()
+    const asked = missing.map((member) => this.take(member).then(() => this.isMajority(fits) && enough.resolve()))
+    await race([enough.promise, Promise.all(asked)])
+    return this.isMajority(fits)
+  }
+
+  #maySend({ keyState }: ReadResult): boolean {
+    const { clock, pauses, hedgeMs } = this.#deps
+    const { claim } = this.#terms
     // After a pause, this node's own replica is probably the only one whose turn has not lapsed.
-    if (pauses.endedSince(this.#startedAt)) this.refuse()
-    else if (isEnough()) return true
+    const hasLapsed = pauses.endedSince(this.#startedAt)
+    const isOvertaken = claim !== undefined && isCancelled(claim.token, this.timestamp, keyState.tokenTombstones)
+    // A write that is sent just before its deadline would have an unknown outcome.
+    const neededMs = Math.min(hedgeMs, ROUND_TRIPS_LEFT_MIN * this.#lastRequestMs)
+    if (!hasLapsed && !isOvertaken && clock.monotonic() + neededMs <= this.#plan.deadlineAt) return true
+    this.refuse()
     return false
   }
 
   /** Asks one more replica for its turn, after the read. Resolves with whether the replica then counts. */
   async take(member: string): Promise<boolean> {
-    const answer = await this.#ask(member, null, this.#waitMs)
+    const answer = await new Promise<ReadAnswer>((resolve) =>
+      whenAnswered(this.#ask(member, null, this.#waitMs), resolve),
+    )
     const counts = this.counts(member)
     // The replica may have a write that the read has missed, and that another try will find.
     if (answer.type === 'answered' && !counts) this.wasRefused = true
@@ -134,14 +230,14 @@ export class Turn {
 
   /** Whether the replica has given its turn, and held nothing then that the condition was not checked against. */
   counts(member: string): boolean {
-    const grant = this.#grants.get(member)
+    const grant = this.#grantOf(member)
     const read = this.#read
     if (grant === undefined || read === null) return false
-    if (grant.storage !== this.#deps.clusterView()?.storageOf(member)) return false
-    const { keyState, evictedUpTo = 0, bootstrapping } = grant.answer
+    const { keyState, evictedUpTo = 0, bootstrapping } = grant
     // A new replica lacks only what the replicas that serve reads have. One that is rebuilding has forgotten writes.
     if (bootstrapping && this.#plan.primaries.includes(member)) return false
     if (keyState === null) return evictedUpTo <= latestKnown(read)
+    if (keyState === read.keyState) return true
     return keyState.versions.every(({ dot, timestamp }) => read.keyState.seen.has(dot) || timestamp <= read.evictedUpTo)
   }
 
@@ -153,17 +249,21 @@ export class Turn {
   }
 
   get hasPassed(): boolean {
-    return this.isMajority((member) => this.storedAt.has(member) && this.counts(member))
+    return (
+      this.storedAt.length > 0 && this.isMajority((member) => this.storedAt.includes(member) && this.counts(member))
+    )
   }
 
   /** Gives up the turns that are left. If the write may be stored but has not passed, they must lapse instead. */
   end(): void {
-    if (this.mayBeStored && !this.hasPassed) return
+    const left = this.#requests.filter(({ member }) => !this.storedAt.includes(member))
+    if (left.length === 0 || (this.mayBeStored && !this.hasPassed)) return
     const { replicas } = this.#deps
-    for (const [member, answer] of this.#asked) {
-      if (!this.storedAt.has(member)) void answer.then(() => replicas.endTurn(member, this.#plan.name, this.timestamp))
-    }
+    for (const request of left)
+      whenAnswered(request, () => replicas.endTurn(request.member, this.#plan.name, this.timestamp))
   }
+
+  // ── requests ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** How long a replica may let a request wait for a turn. It answers before the request counts as late. */
   get #waitMs(): number {
@@ -171,19 +271,44 @@ export class Turn {
     return Math.max(0, Math.min(hedgeMs / 2, (this.#plan.deadlineAt - clock.monotonic()) / 8))
   }
 
-  #ask(member: string, expect: ReplicaRead['expect'], waitMs: number): Promise<ReadAnswer> {
-    const known = this.#asked.get(member)
-    if (known !== undefined) return known
-    const { replicas, clusterView } = this.#deps
-    const { name, options, deadlineAt } = this.#plan
-    const turn = { timestamp: this.timestamp, holdMs: this.#holdMs, waitMs: Math.ceil(waitMs) }
-    const { promise, resolve } = Promise.withResolvers<ReadAnswer>()
-    this.#asked.set(member, promise)
-    replicas.read(member, { name, expect, trace: options.trace ?? null, turn }, deadlineAt, (answer) => {
-      if (answer.type === 'answered') this.#grants.set(member, { answer, storage: clusterView()?.storageOf(member) })
-      else if (answer.type === 'refused' && answer.reason === 'no-turn') this.refuse()
-      resolve(answer)
-    })
-    return promise
+  #requestTo(member: string): Request | undefined {
+    return this.#requests.find((request) => request.member === member)
   }
+
+  /** The answer with which the member's present storage has given its turn. */
+  #grantOf(member: string): Answered | undefined {
+    const request = this.#requestTo(member)
+    if (request?.answer?.type !== 'answered') return undefined
+    return request.storage === this.#deps.clusterView()?.storageOf(member) ? request.answer : undefined
+  }
+
+  #ask(member: string, expect: ReplicaRead['expect'], waitMs: number): Request {
+    const known = this.#requestTo(member)
+    if (known !== undefined) return known
+    const { replicas, featureLevels, clusterView, clock } = this.#deps
+    const { name, options, deadlineAt } = this.#plan
+    const { holdMs } = this.#terms
+    // The member may have been rolled back since the write began.
+    const claim = featureLevels.supports(member, 'turnClaims') ? this.#terms.claim : undefined
+    const turn =
+      holdMs > 0 || claim ? { timestamp: this.timestamp, holdMs, waitMs: Math.ceil(waitMs), claim } : undefined
+    const request: Request = { member, answer: null, storage: undefined, listeners: [] }
+    this.#requests.push(request)
+    const askedAt = clock.monotonic()
+    replicas.read(member, { name, expect, trace: options.trace ?? null, turn }, deadlineAt, (answer) => {
+      request.answer = answer
+      request.storage = clusterView()?.storageOf(member)
+      if (answer.type === 'answered') {
+        if (member !== this.#plan.self) this.#lastRequestMs = clock.monotonic() - askedAt
+        if (answer.turnNotes) (this.#notes ??= []).push(answer.turnNotes)
+      } else if (answer.type === 'refused' && answer.reason === 'no-turn') this.refuse()
+      for (const listener of request.listeners) listener(answer)
+    })
+    return request
+  }
+}
+
+function whenAnswered({ answer, listeners }: Request, listener: (answer: ReadAnswer) => void): void {
+  if (answer === null) listeners.push(listener)
+  else listener(answer)
 }

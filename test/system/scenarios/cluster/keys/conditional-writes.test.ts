@@ -38,7 +38,7 @@ function holdWrites(host: Host, members: readonly Host[]): () => void {
   }
 }
 
-describe.for(Object.entries(MODES))('in a bucket of mode %s', ([mode, bucket]) => {
+describe.for(Object.entries(MODES))('in a bucket of mode %s', ([, bucket]) => {
   test.for([3, 5])('one of the contenders through all nodes creates a key, and one replaces it (n=%i)', async (n) => {
     const s = await Scenario.begin({ nodes: 6, bucket: { ...bucket, n } })
     for (let round = 0; round < 4; round++) await race(s, s.cluster.hosts)
@@ -91,8 +91,7 @@ describe.for(Object.entries(MODES))('in a bucket of mode %s', ([mode, bucket]) =
     await s.cutOff(s.r0)
     expect(await s.put(s.r1, 'winner', { precondition: ABSENT })).toMatchObject({ type: 'stored' })
     await s.reunite()
-    const expected = mode === 'siblings' ? ['stranded', 'winner'] : ['winner']
-    expect(await s.shows(s.r0, { r: 'all' })).toEqual(expected)
+    expect(await s.shows(s.r0, { r: 'all' })).toEqual(['winner'])
     expect(await s.put(s.r0, 'stranded', request)).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown' })
   })
 
