@@ -604,6 +604,18 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('dynamo/coordinator/write/conditional-writes.ts', 'return isProven(answers)', 'return true')],
   },
   {
+    name: 'cancellation-ignores-what-was-replaced',
+    guarantee: 'G1, G2',
+    edits: [edit('dynamo/coordinator/write/cancellations.ts', 'return dot !== null && seen.has(dot)', 'return true')],
+  },
+  {
+    name: 'retry-forgets-its-first-attempt',
+    guarantee: 'G4, G10',
+    edits: [
+      edit('dynamo/replica/stored-attempts.ts', 'this.#clock.monotonic() - ageMs < this.#completeSince', 'false'),
+    ],
+  },
+  {
     name: 'evicted-writes-not-synced',
     guarantee: 'G1, G18',
     needs: fault('missed-eviction'),

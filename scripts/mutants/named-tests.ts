@@ -23,6 +23,8 @@ export const NAMED_TESTS: Readonly<Record<string, string>> = {
   'verdict-is-not-told': `${SCENARIOS}/damage/old-copies.test.ts`,
   'lapsed-turn-is-honoured': `${SCENARIOS}/keys/conditional-writes.test.ts`,
   'retry-trusts-any-attempt': `${SCENARIOS}/keys/conditional-writes.test.ts`,
+  'cancellation-ignores-what-was-replaced': `${SCENARIOS}/keys/failed-conditions.test.ts`,
+  'retry-forgets-its-first-attempt': `${SCENARIOS}/keys/numbered-conditions.test.ts`,
   'expiry-not-recorded': `${SCENARIOS}/time/clock-steps.test.ts`,
   'writes-follow-a-deletion': `${SCENARIOS}/buckets/bucket-deletion.test.ts`,
   'deleted-records-stay': `${SCENARIOS}/buckets/bucket-deletion.test.ts`,

@@ -110,8 +110,13 @@ function isExplained(
 
 function takesPlaceOf(key: KeyHistory, other: WriteRecord, write: WriteRecord): boolean {
   if (other.covers(write)) return true
-  if (key.conflict === 'siblings') return false
+  if (key.conflict === 'siblings') return mayCancel(other, write)
   return other.timestamp >= write.leastTimestamp
+}
+
+/** G2 lets a conditional write remove another that has failed, if neither has seen the other. */
+function mayCancel(winner: WriteRecord, loser: WriteRecord): boolean {
+  return winner.isConditional && loser.isConditional && loser.fate !== 'acknowledged' && !loser.covers(winner)
 }
 
 function hasGreaterTimestamp(other: WriteRecord, version: Version, join: DotSet): boolean {

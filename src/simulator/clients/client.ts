@@ -4,8 +4,10 @@
 
 import type { Content } from '../../core/causality/version.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
+import { hash64, hexOf } from '../../core/hash64.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { KeyOptions, PutOptions } from '../../dynamo/coordinator/operations.ts'
+import { numberedKeyOf } from '../../dynamo/coordinator/write/idempotency.ts'
 import { checkLeaseWrite } from '../checkers/caches/leases.ts'
 import { type KeyHistory, WriteRecord } from '../evidence/history.ts'
 import type { Observation } from '../evidence/observation.ts'
@@ -388,13 +390,22 @@ export class Client {
       if (key.quiet) return
       if (etag !== null && random.chance(0.15))
         return this.#requests.delete(key, { ...this.#options(key), precondition }, host)
-      const idempotency = random.chance(0.4) && { idempotencyKey: `i-${this.name}-${this.#sequence}` }
-      const request = this.#newPut(key, { precondition, ...idempotency })
+      const request = this.#newPut(key, { precondition, ...(random.chance(0.4) && this.#conditionalKey(key)) })
       await this.#send(request, host)
-      if (idempotency && request.write.fate !== 'void') await this.#send(request)
+      if (!request.write.hasToken || request.write.fate === 'void') return
+      const retryAgeMs = Math.ceil(cluster.time.now - request.write.startedAt) + 1
+      await this.#send({ ...request, options: { ...request.options, retryAgeMs } })
     }
     const contenders = random.shuffle(cluster.serving).slice(0, random.integer(1, 4))
     await Promise.all(contenders.map(contend))
+  }
+
+  /** A user's own idempotency key, or a numbered one with the quorums of the Node client's `update`. */
+  #conditionalKey({ settings }: KeyHistory): Partial<PutOptions> {
+    const number = this.#sequence
+    if (this.#random.chance(0.5)) return { idempotencyKey: `i-${this.name}-${number}` }
+    const idempotencyKey = numberedKeyOf({ client: hexOf(hash64(this.name)), number, floor: number })
+    return { idempotencyKey, r: 'quorum', w: settings.w === 'all' ? 'all' : 'quorum' }
   }
 
   /** Sends one idempotent put through several coordinators at once. */

@@ -202,6 +202,7 @@ export class Requests {
     key.busy++
     const end = { at: Infinity }
     if ('precondition' in options) key.conditionalEnds.push(end)
+    if (write) write.isConditional = 'precondition' in options
     const what = `${kind} ${key.name}${write ? ` ${write.id}` : ''}`
     const outcome = await this.#ask(host, options.timeoutMs, start, what, describeOptions(options))
     if (write) write.open--

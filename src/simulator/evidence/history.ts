@@ -41,6 +41,7 @@ export class WriteRecord {
   ttlMs: number | null
   isTouched = false
   isLeaseWrite = false
+  isConditional = false
   /** Whether the value's metadata names the write. The items of a call have no metadata. */
   hasMeta = true
   /** The context that the client supplied, or null if the coordinator had to read one. */
@@ -137,7 +138,7 @@ export class KeyHistory {
   readonly #named: DotSet = DotSet.empty()
   /** Writes that a strict read treated as expired, with the end time of that read. */
   readonly expiredAt: Map<WriteRecord, number> = new Map()
-  /** Tombstones that coordinators wrote to record an expiry, keyed by dot. No client asked for them. */
+  /** Tombstones that coordinators wrote to record an expiry or a cancellation, keyed by dot. No client asked for them. */
   readonly expiryTombstones: Map<string, Pick<Attempt, 'dot' | 'seen' | 'timestamp'>> = new Map()
   /** Strict reads are not checked while a node has lost its copy of this key without noticing, or W nodes have. */
   suspended = false

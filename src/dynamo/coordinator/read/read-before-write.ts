@@ -11,13 +11,15 @@ import {
   readUnderCurrentSettings,
   type SetUpRound,
 } from './quorum-read.ts'
+import type { ReadableReplicas } from './read-round.ts'
 import { roundAfterFastRead } from './round-after-fast-read.ts'
 
 /** The turn in which a conditional write reads. It keeps the answers of the fast path for the round that may follow. */
 export interface ReadInTurn extends TurnReader {
   /** Whether a replica was asked before the read, which must then begin with that one. */
   readonly hasAsked: boolean
-  setUpRound: SetUpRound
+  readonly replicas: ReadableReplicas
+  readonly setUpRound: SetUpRound
 }
 
 export function readBeforeWrite(
@@ -44,7 +46,7 @@ export function readBeforeWrite(
         if (found !== null) resolve({ plan, found })
         return found !== null
       },
-      continueInRound: (_at, sent) => resolve(readInRounds(turn?.setUpRound ?? roundAfterFastRead(sent, batch))),
+      continueInRound: (_at, sent) => resolve(readInRounds(roundAfterFastRead(sent, batch, turn?.replicas))),
     })
     if (!fastPath.tryStart(plan.name, 0)) resolve(readInRounds())
   })

@@ -15,8 +15,15 @@ import type { Expectation, ReadAnswer } from '../replicas/replica-answers.ts'
 /** The requests that a fast read has sent. */
 export type SentReads = Pick<AdoptableRequests<ReadAnswer>, 'hasAsked' | 'adopt'>
 
-/** Sets up the round that continues a fast read. It keeps the batch's start time and the replicas already chosen. */
-export function roundAfterFastRead(sent: SentReads, { startedAt, view }: RequestBatch): SetUpRound {
+/**
+ * Sets up the round that continues a fast read. It keeps the batch's start time and the replicas already chosen. A read in
+ * a turn goes on `throughTurn`, which has its answers.
+ */
+export function roundAfterFastRead(
+  sent: SentReads,
+  { startedAt, view }: RequestBatch,
+  throughTurn?: ReadableReplicas,
+): SetUpRound {
   return ({ clock, hedgeMs, replicas }, plan) => {
     const { primaries, self, r, deadlineAt } = plan
     const readsOwn = !lastResorts(replicas, self, primaries, r).includes(self)
@@ -27,7 +34,7 @@ export function roundAfterFastRead(sent: SentReads, { startedAt, view }: Request
       membersDigest: view?.membersDigest,
       // The round needs a timer of its own, because the batch's hedge delay may have passed.
       fanOut: new FanOut(clock, deadlineAt, hedgeMs, replicas.hedges, startedAt),
-      replicas: adopting(sent, replicas),
+      replicas: throughTurn ?? adopting(sent, replicas),
       primaries: nearFirst(replicas, plan, primaries, r).toSorted(askedFirst),
       askAll: asked.length > r,
     }

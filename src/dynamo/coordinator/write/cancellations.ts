@@ -12,7 +12,9 @@
 
 import { type TokenTombstone, uniteTokenTombstones } from '../../../core/causality/attempts.ts'
 import { cancellationOf, isCancelled } from '../../../core/causality/conditional-tokens.ts'
-import { parseDot } from '../../../core/causality/dot.ts'
+import { compareDots, parseDot } from '../../../core/causality/dot.ts'
+import { DotSet } from '../../../core/causality/dot-set.ts'
+import type { KeyState } from '../../../core/causality/key-state.ts'
 import { entityTag } from '../../../core/causality/key-state-digest.ts'
 import type { Version } from '../../../core/causality/version.ts'
 import type { LapsedClaim } from '../../../support/protocol/turn-messages.ts'
@@ -20,6 +22,7 @@ import { shown } from '../answers.ts'
 import type { Precondition } from '../operations.ts'
 import { atBucketW, type KeyPlan } from '../plan.ts'
 import type { ReadResult } from '../read/quorum-read.ts'
+import { isNotApplied } from '../write-result.ts'
 import { write, type WriteAttempt, type WritingDeps } from './quorum-write.ts'
 
 /** The longest ETag that a node gives out is shorter. */
@@ -41,21 +44,33 @@ export async function cancelLapsed(
   read: ReadResult,
   lapsed: readonly LapsedClaim[],
 ): Promise<void> {
-  const { version, keyState } = passed
-  let { tokenTombstones } = keyState
-  for (const claim of lapsed) {
-    if (mayCancel(claim, version, read))
-      tokenTombstones = uniteTokenTombstones(tokenTombstones, [cancel(claim, version)])
+  const { version: winner, keyState: before } = passed
+  const losers = lapsed.filter((claim) => mayCancel(claim, winner, read))
+  if (losers.length === 0) return
+  // Anti-entropy and change feeds go by dots, so the cancellations come with a tombstone that replaces nothing.
+  const { partition } = plan.name
+  const dot = deps.dotAllocator.next(partition)
+  const version: Version = { dot, timestamp: winner.timestamp, expiresAtMs: null, token: null, content: null }
+  const keyState: KeyState = {
+    versions: [winner, version].sort((a, b) => compareDots(a.dot, b.dot)),
+    seen: before.seen.union(DotSet.of(dot)),
+    tokenTombstones: losers.reduce(
+      (dead, claim) => uniteTokenTombstones(dead, [cancel(claim, version)]),
+      before.tokenTombstones,
+    ),
   }
-  if (tokenTombstones === keyState.tokenTombstones) return
-  const attempt: WriteAttempt = { version, keyState: { ...keyState, tokenTombstones }, intent: 'repair' }
-  await write(deps, { plan: atBucketW(plan), explanation: null }, attempt)
+  const { result } = await write(
+    deps,
+    { plan: atBucketW(plan), explanation: null },
+    { version, keyState, intent: 'repair' },
+  )
+  if (isNotApplied(result)) deps.dotAllocator.abandon(partition, dot)
 }
 
-function mayCancel({ token, timestamp, replaces }: LapsedClaim, passed: Version, read: ReadResult): boolean {
+function mayCancel({ token, timestamp, replaces }: LapsedClaim, winner: Version, read: ReadResult): boolean {
   const { seen, tokenTombstones } = read.keyState
-  // A write that has seen this one has a greater timestamp, and so no longer has that of its turn.
-  if (timestamp >= passed.timestamp || isCancelled(token, timestamp, tokenTombstones)) return false
+  // A write that has seen the winner has a greater timestamp, and so no longer has that of its turn.
+  if (timestamp >= winner.timestamp || isCancelled(token, timestamp, tokenTombstones)) return false
   if (replaces === '' || replaces === entityTag(shown(read))) return true
   const dot = parseDot(replaces)
   return dot !== null && seen.has(dot)

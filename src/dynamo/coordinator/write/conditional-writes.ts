@@ -64,7 +64,7 @@ export class ConditionalWrites {
     if (contenders === undefined) this.#contenders.set(id, (contenders = new Contenders()))
     contenders.count++
     try {
-      const outcome = contenders.count === 1 ? await this.#try(write, token, contenders, false) : null
+      const outcome = contenders.count === 1 ? await this.#try(write, token, contenders, null) : null
       return outcome ?? (await this.#contend(write, token, contenders))
     } finally {
       if (--contenders.count === 0) this.#contenders.delete(id)
@@ -83,18 +83,21 @@ export class ConditionalWrites {
     const { precondition } = options
     const matchesAnyValue = precondition.type === 'match' && precondition.etags === '*'
     const lastTryAt = plan.deadlineAt - Math.min(hedgeMs, plan.options.timeoutMs / 4)
+    let checkMs = 0
     for (let needsCheck = true; clock.monotonic() < lastTryAt;) {
       if (needsCheck) {
+        const checkedAt = clock.monotonic()
         const look = new Turn(this.#deps, plan, { ...termsOf(this.#deps, plan, options, token), holdMs: 0 })
         const base = await readBase(this.#deps, started, options, token, this.#expiries, look)
         if ('type' in base) return base
+        checkMs = clock.monotonic() - checkedAt
       }
       if (contenders.isOneTrying) {
         const hasStoredValue = await contenders.endOfTry(clock, lastTryAt)
         needsCheck = !(matchesAnyValue && hasStoredValue)
         continue
       }
-      const outcome = await this.#try(write, token, contenders, true)
+      const outcome = await this.#try(write, token, contenders, checkMs)
       if (outcome !== null) return outcome
       needsCheck = true
       await sleep(clock, random.next() * RETRY_MS_MAX)
@@ -102,12 +105,15 @@ export class ConditionalWrites {
     return withoutTurn(plan, null, 'not-applied')
   }
 
-  /** Takes a turn and writes in it. Returns null if another writer was in the way, and nothing was stored. */
+  /**
+   * Takes a turn and writes in it. It waits for the turn only after a check of its condition, which took `checkMs`. Returns
+   * null if another writer was in the way, and nothing was stored.
+   */
   async #try<T extends Outcome>(
     write: ConditionalWrite<T>,
     token: IdempotencyToken | null,
     contenders: Contenders,
-    waitsForTurns: boolean,
+    checkMs: number | null,
   ): Promise<T | Failure | null> {
     const deps = this.#deps
     const { started, options } = write
@@ -116,7 +122,7 @@ export class ConditionalWrites {
     let outcome: T | Failure | undefined
     contenders.beginTry()
     try {
-      if (waitsForTurns) await turn.queue()
+      if (checkMs !== null) await turn.queue(checkMs)
       const base = await readBase(deps, started, options, token, this.#expiries, turn)
       outcome = 'type' in base ? base : await this.#writeInTurn(write, base, inTurn)
       return outcome.type === 'quorum-not-met' && turn.wasRefused && !turn.mayBeStored ? null : outcome

@@ -21,7 +21,8 @@ import { race } from '../../../errors.ts'
 import type { LapsedClaim, TurnClaim, TurnNotes } from '../../../support/protocol/turn-messages.ts'
 import type { LocalRead } from '../../replica/replica.ts'
 import { type KeyPlan, planAgain } from '../plan.ts'
-import { type ReadResult, type RoundSetup, setUpRound, type SetUpRound } from '../read/quorum-read.ts'
+import { type ReadResult, setUpRound, type SetUpRound } from '../read/quorum-read.ts'
+import type { ReadableReplicas } from '../read/read-round.ts'
 import { lastResorts, slowLast } from '../read/read-targets.ts'
 import type { Answered, ReadAnswer, ReplicaRead, RequestFailure } from '../replicas/replica-answers.ts'
 import type { Queued } from '../replicas/single-requests.ts'
@@ -44,6 +45,10 @@ export const NO_TURN: RequestFailure = { type: 'refused', reason: 'no-turn' }
 
 /** A write is sent only if this many times the duration of the last request to a replica is left. */
 const ROUND_TRIPS_LEFT_MIN = 1.5
+/** How long a writer has a turn at most, unless it is delayed. */
+const ROUND_TRIPS_PER_TURN = 3
+/** A writer waits for one turn while it has another, which lapses after a second. */
+const HELD_WAIT_MS_MAX = 500
 const NO_CLAIMS: readonly LapsedClaim[] = []
 
 /** The request to one replica. */
@@ -100,17 +105,20 @@ export class Turn implements BaseTurn {
     return true
   }
 
-  /** Sets up a round that takes the turns, and that fails as soon as one is refused. */
+  /** The replicas for a round that takes the turns, and that fails as soon as one is refused. */
+  get replicas(): ReadableReplicas {
+    return {
+      reachable: (member) => this.#deps.replicas.reachable(member),
+      read: (member, { expect }, _deadlineAt, done) => this.#readInRound(member, expect, done),
+    }
+  }
+
+  /** The round begins with the replicas that have given their turns, and takes no more turns than it needs. */
   get setUpRound(): SetUpRound {
     return (deps, plan, round) => {
-      const setup = setUpRound(deps, plan, round)
-      const replicas: RoundSetup['replicas'] = {
-        reachable: (member) => deps.replicas.reachable(member),
-        read: (member, { expect }, _deadlineAt, done) => this.#readInRound(member, expect, done),
-      }
-      if (!this.hasAsked) return { ...setup, replicas }
-      const primaries = setup.primaries.toSorted((a, b) => this.#rankOf(a) - this.#rankOf(b))
-      return { ...setup, replicas, primaries, askAll: false }
+      const setup = { ...setUpRound(deps, plan, round), replicas: this.replicas }
+      const rankOf = (member: string): number => Number(!this.#grantOf(member)) + Number(plan.overdue.has(member))
+      return { ...setup, primaries: setup.primaries.toSorted((a, b) => rankOf(a) - rankOf(b)), askAll: false }
     }
   }
 
@@ -122,18 +130,12 @@ export class Turn implements BaseTurn {
     void promise.then(done)
   }
 
-  /** A round begins with the replicas that have given their turns, and ends with those that are late or have failed. */
-  #rankOf(member: string): number {
-    const request = this.#requestTo(member)
-    if (request === undefined) return this.#plan.overdue.has(member) ? 2 : 1
-    return request.answer?.type === 'answered' ? 0 : 2
-  }
-
   /**
    * Waits for the turns that the read will need, one after another. All writers go by the order of the names, so none
    * waits for another that waits for it. A replica that is late is left to the read, which then asks others too.
+   * `roundTripMs` is how long a read of the key has just taken.
    */
-  async queue(): Promise<void> {
+  async queue(roundTripMs: number): Promise<void> {
     const { replicas, clock } = this.#deps
     const plan = this.#plan
     const reachable = setUpRound(this.#deps, plan, 1).primaries.filter((member) => replicas.reachable(member))
@@ -143,8 +145,8 @@ export class Turn implements BaseTurn {
     const chosen = slowLast(selfFirst, new Set([...unwritable, ...late])).slice(0, plan.r)
     for (const member of chosen.toSorted()) {
       const { promise, resolve } = Promise.withResolvers<ReadAnswer | null>()
-      const waitMs = this.#waitMs
-      const timer = clock.after(2 * waitMs, () => resolve(null))
+      const waitMs = this.#waitMs(roundTripMs)
+      const timer = clock.after(waitMs + Math.max(waitMs, ROUND_TRIPS_LEFT_MIN * roundTripMs), () => resolve(null))
       whenAnswered(this.#ask(member, null, waitMs), resolve)
       const answer = await promise
       timer.cancel()
@@ -211,7 +213,7 @@ export class Turn implements BaseTurn {
     const hasLapsed = pauses.endedSince(this.#startedAt)
     const isOvertaken = claim !== undefined && isCancelled(claim.token, this.timestamp, keyState.tokenTombstones)
     // A write that is sent just before its deadline would have an unknown outcome.
-    const neededMs = Math.min(hedgeMs, ROUND_TRIPS_LEFT_MIN * this.#lastRequestMs)
+    const neededMs = Math.min(2 * hedgeMs, ROUND_TRIPS_LEFT_MIN * this.#lastRequestMs)
     if (!hasLapsed && !isOvertaken && clock.monotonic() + neededMs <= this.#plan.deadlineAt) return true
     this.refuse()
     return false
@@ -220,7 +222,7 @@ export class Turn implements BaseTurn {
   /** Asks one more replica for its turn, after the read. Resolves with whether the replica then counts. */
   async take(member: string): Promise<boolean> {
     const answer = await new Promise<ReadAnswer>((resolve) =>
-      whenAnswered(this.#ask(member, null, this.#waitMs), resolve),
+      whenAnswered(this.#ask(member, null, this.#waitMs(0)), resolve),
     )
     const counts = this.counts(member)
     // The replica may have a write that the read has missed, and that another try will find.
@@ -265,10 +267,11 @@ export class Turn implements BaseTurn {
 
   // ── requests ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** How long a replica may let a request wait for a turn. It answers before the request counts as late. */
-  get #waitMs(): number {
+  /** How long a replica may let a request wait for a turn. On a fast network it answers before the request counts as late. */
+  #waitMs(roundTripMs: number): number {
     const { clock, hedgeMs } = this.#deps
-    return Math.max(0, Math.min(hedgeMs / 2, (this.#plan.deadlineAt - clock.monotonic()) / 8))
+    const wantedMs = Math.max(hedgeMs / 2, ROUND_TRIPS_PER_TURN * roundTripMs)
+    return Math.max(0, Math.min(wantedMs, HELD_WAIT_MS_MAX, (this.#plan.deadlineAt - clock.monotonic()) / 4))
   }
 
   #requestTo(member: string): Request | undefined {

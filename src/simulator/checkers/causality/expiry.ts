@@ -77,7 +77,7 @@ function mayHaveLost(key: KeyHistory, write: WriteRecord): boolean {
   )
 }
 
-/** A tombstone that no client asked for records an expiry. */
+/** A tombstone that no client asked for records an expiry or a cancellation. */
 export function noteExpiryTombstones(key: KeyHistory, { versions, seen }: KeyState): void {
   for (const version of versions) {
     const { dot, timestamp } = version

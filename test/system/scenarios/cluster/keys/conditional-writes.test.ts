@@ -1,18 +1,10 @@
 // Of concurrent conditional writes at most one passes, and one of them does (G27).
 
-import { describe, expect, test, vi } from 'vitest'
-import { PRESETS } from '../../../../../src/core/membership/bucket-settings.ts'
-import type { Precondition, PutOutcome } from '../../../../../src/dynamo/coordinator/operations.ts'
+import { describe, expect, test } from 'vitest'
+import type { PutOutcome } from '../../../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, KEY, nodeOf, Scenario } from '../scenario.ts'
-
-const ABSENT: Precondition = { type: 'none' }
-const MODES = { siblings: {}, lww: { conflict: 'lww' }, cache: PRESETS.cache } as const
-
-async function unchanged(s: Scenario, through: Host, key = KEY): Promise<Precondition> {
-  const found = await s.get(through, { r: 'quorum' }, key)
-  return found.type === 'found' ? { type: 'match', etags: [found.etag] } : ABSENT
-}
+import { ABSENT, holdWrites, MODES, unchanged } from './conditions.ts'
 
 /** Two writers on each host contend with one condition. Exactly one passes, and all others get 412. */
 async function race(s: Scenario, hosts: readonly Host[], key = KEY): Promise<void> {
@@ -21,21 +13,6 @@ async function race(s: Scenario, hosts: readonly Host[], key = KEY): Promise<voi
   const types = (await s.cluster.time.runToCompletion(Promise.all(writes))).map(({ type }) => type)
   expect(types.filter((type) => type !== 'precondition-failed')).toEqual(['stored'])
   expect(await s.shows(hosts[0]!, { r: 'quorum' }, key)).toEqual([`writer ${types.indexOf('stored')}`])
-}
-
-/** Holds back the host's writes of clients to these members, until the returned function is called. */
-function holdWrites(host: Host, members: readonly Host[]): () => void {
-  const { replicas } = host.node!.components!
-  const write = replicas.write.bind(replicas)
-  const held: Parameters<typeof write>[] = []
-  const spy = vi.spyOn(replicas, 'write').mockImplementation((...call) => {
-    if (call[2].payload.intent === 'client' && members.some(({ name }) => name === call[0])) held.push(call)
-    else write(...call)
-  })
-  return () => {
-    spy.mockRestore()
-    for (const call of held) write(...call)
-  }
 }
 
 describe.for(Object.entries(MODES))('in a bucket of mode %s', ([, bucket]) => {
@@ -191,3 +168,85 @@ test.for([{ r: 1 }, { w: 1 }])('with %o the condition is not exact, and the rece
   const outcome = await s.put(s.r0, 'tea', { precondition: ABSENT, ...quorum })
   expect(outcome).toMatchObject({ type: 'stored', receipt: { guarantee: 'eventual' } })
 })
+
+describe('with 50 ms between the nodes', () => {
+  const latency = { minMs: 25, meanMs: 0, bytesPerMs: 125_000 }
+
+  test('rivals whose condition is false are refused at once, and do not hold up the holder', async () => {
+    const s = await Scenario.begin({ nodes: 4, latency })
+    const { time, hosts } = s.cluster
+    await s.write(s.r0, 'holder', { precondition: ABSENT, w: 'all' })
+    const precondition = await unchanged(s, s.r0)
+    let isPolling = true
+    let slowestMs = 0
+    const poll = async (host: Host): Promise<void> => {
+      for (let more = true; more; more = isPolling) {
+        const startedAt = time.now
+        expect((await s.beginPut(host, 'rival', { precondition: ABSENT })).type).toBe('precondition-failed')
+        slowestMs = Math.max(slowestMs, time.now - startedAt)
+      }
+    }
+    const rivals = Promise.all(Array.from({ length: 200 }, (_, at) => poll(hosts[at % hosts.length]!)))
+    await time.runFor(200)
+    const startedAt = time.now
+    await s.write(s.r0, 'holder', { precondition })
+    expect(time.now - startedAt).toBeLessThan(300)
+    isPolling = false
+    await time.runToCompletion(rivals)
+    expect(slowestMs).toBeLessThan(250)
+  })
+
+  test('a false condition is refused while a stalled writer has the turns', async () => {
+    const s = await Scenario.begin({ nodes: 4, latency })
+    await s.write(s.r0, 'first', { w: 'all' })
+    holdWrites(s.f, s.cluster.hosts)
+    void s.beginPut(s.f, 'stalled', { precondition: await unchanged(s, s.r0) })
+    await s.cluster.time.runFor(60)
+    for (const host of [s.r0, s.r2, s.f]) {
+      const startedAt = s.cluster.time.now
+      expect((await s.put(host, 'rival', { precondition: ABSENT })).type).toBe('precondition-failed')
+      expect(s.cluster.time.now - startedAt).toBeLessThan(120)
+    }
+  })
+
+  test('of 200 deletes of any value, the losers learn it together', async () => {
+    const s = await Scenario.begin({ nodes: 3, latency })
+    await s.write(s.r0, 'first', { w: 'all' })
+    const options = { bucket: BUCKET, key: KEY, timeoutMs: 1000, precondition: { type: 'match', etags: '*' } } as const
+    const deletes = Array.from({ length: 200 }, () => nodeOf(s.r0).coordinator.delete(options))
+    const types = (await s.cluster.time.runToCompletion(Promise.all(deletes))).map(({ type }) => type)
+    expect(types.filter((type) => type !== 'precondition-failed')).toEqual(['deleted'])
+  })
+
+  test('writes that run out of time behind others are not applied, although they have idempotency keys', async () => {
+    const s = await Scenario.begin({ nodes: 3, latency })
+    await s.write(s.r0, 'first', { w: 'all' })
+    const precondition = { type: 'match', etags: '*' } as const
+    const writes = Array.from({ length: 60 }, (_, at) =>
+      s.beginPut(s.cluster.hosts[at % 3]!, 'next', {
+        precondition,
+        idempotencyKey: `${at}`,
+        timeoutMs: 1500 - 24 * at,
+      }),
+    )
+    const outcomes = await s.cluster.time.runToCompletion(Promise.all(writes))
+    const ends = new Set(outcomes.map((one) => ('outcome' in one ? one.outcome : one.type)))
+    expect(ends).toEqual(new Set(['stored', 'not-applied']))
+  })
+})
+
+test.for(['killed', 'cut off'])(
+  'the turns of a large write lapse with the link to a node that is %s',
+  async (fault) => {
+    const s = await Scenario.begin({ nodes: 4 })
+    holdWrites(s.f, s.cluster.hosts)
+    void s.beginPut(s.f, 'x'.repeat(1_000_000), { precondition: ABSENT })
+    await s.cluster.time.runFor(20)
+    const waiting = s.beginPut(s.r0, 'next', { precondition: ABSENT })
+    await s.cluster.time.runFor(20)
+    await (fault === 'killed' ? s.kill(s.f) : s.cutOff(s.f))
+    const unlinkedAt = s.cluster.time.now
+    expect(await s.cluster.time.runToCompletion(waiting)).toMatchObject({ type: 'stored' })
+    expect(s.cluster.time.now - unlinkedAt).toBeLessThan(200)
+  },
+)

@@ -1,0 +1,101 @@
+// A conditional write that has failed does not come back beside one that has passed in its place, and no acknowledged
+// write is lost for that (G2).
+
+import { expect, test } from 'vitest'
+import { LEVEL_OF } from '../../../../../src/core/feature-levels.ts'
+import type { PutOptions } from '../../../../../src/dynamo/coordinator/operations.ts'
+import { configure, Scenario } from '../scenario.ts'
+import { ABSENT, holdWrites, unchanged } from './conditions.ts'
+
+/** Leaves a write on its coordinator `r0` alone, which is then cut off. */
+async function strand(s: Scenario, options: Partial<PutOptions>, afterMs = 50): Promise<void> {
+  const others = s.cluster.hosts.filter((host) => host !== s.r0)
+  const resume = holdWrites(s.r0, others)
+  const failing = s.beginPut(s.r0, 'failed', { timeoutMs: 1000, ...options })
+  await s.cluster.time.runFor(afterMs)
+  await s.cutOff(s.r0)
+  expect(await s.cluster.time.runToCompletion(failing)).toMatchObject({ outcome: 'unknown' })
+  resume()
+}
+
+/** Expects these values from a strict read as soon as all nodes are back, and from each replica after repair. */
+async function expectAfterRepair(s: Scenario, values: string[] | null): Promise<void> {
+  await s.reunite()
+  expect(await s.shows(s.r0, { r: 'all' })).toEqual(values)
+  await s.cluster.time.runFor(25_000)
+  for (const host of [s.r0, s.r1, s.r2]) expect(await s.shows(host, { r: 1 })).toEqual(values)
+}
+
+test.for([
+  { n: 3, idempotencyKey: undefined },
+  { n: 3, idempotencyKey: 'own' },
+  { n: 5, idempotencyKey: undefined },
+])('the failed write is gone, also after further updates (%o)', async ({ n, idempotencyKey }) => {
+  const s = await Scenario.begin({ nodes: n, bucket: { n } })
+  await s.write(s.r0, 'first', { w: 'all' })
+  await strand(s, { precondition: await unchanged(s, s.r0), idempotencyKey })
+  for (const value of ['second', 'third']) await s.write(s.r1, value, { precondition: await unchanged(s, s.r1) })
+  await expectAfterRepair(s, ['third'])
+})
+
+test('a failed create is gone after its coordinator has restarted, although the key was deleted meanwhile', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await strand(s, { precondition: ABSENT })
+  await s.kill(s.r0)
+  await s.write(s.r1, 'winner', { precondition: ABSENT })
+  await s.delete(s.r1)
+  await s.cluster.time.runFor(600_000)
+  await s.restart(s.r0)
+  await expectAfterRepair(s, null)
+})
+
+test('the failed write stays if it has replaced an acknowledged one that the winner has not seen', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  const context = await s.write(s.r0, 'first', { w: 'all' })
+  const ofFirst = await unchanged(s, s.r0)
+  const { replicas } = s.r0.node!.components!
+  // Neither the write nor its repair leaves `r0`.
+  const write = replicas.write.bind(replicas)
+  replicas.write = (member, ...rest) => (member === s.r0.name ? write(member, ...rest) : undefined)
+  const unseen = await s.put(s.r0, 'unseen', { context, w: 1 })
+  const etag = unseen.type === 'stored' ? unseen.etag : null
+  await strand(s, { precondition: { type: 'match', etags: [etag!] }, timeoutMs: 300 }, 200)
+  replicas.write = write
+  await s.write(s.r1, 'winner', { precondition: ofFirst })
+  await expectAfterRepair(s, ['failed', 'winner'])
+})
+
+test('the acknowledged write stays if the clocks step back and the replicas forget the turn', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await strand(s, { precondition: ABSENT })
+  await s.kill(s.r1, s.r2)
+  s.cluster.stepAllClocks(-3_600_000)
+  s.cluster.start(s.r1)
+  await s.restartAlone(s.r2)
+  await s.until(() => s.r1.serving)
+  await s.write(s.r1, 'winner', { precondition: ABSENT })
+  await s.reunite()
+  await s.cluster.time.runFor(40_000)
+  expect(await s.shows(s.r0, { r: 'all' })).toEqual(['failed', 'winner'])
+})
+
+test('a write that has passed elsewhere stays, although its turn has lapsed at one replica', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  holdWrites(s.r0, [s.r1])
+  await s.write(s.r0, 'first', { precondition: ABSENT })
+  await s.kill(s.r0)
+  expect(await s.put(s.r1, 'rival', { precondition: ABSENT })).toMatchObject({ type: 'precondition-failed' })
+  await s.restart(s.r0)
+  await expectAfterRepair(s, ['first'])
+})
+
+test('beside a member of the release before, one writer passes and the failed write stays a sibling', async () => {
+  const s = await Scenario.begin({ nodes: 3 })
+  await s.kill(s.r2)
+  configure(s.r2, { featureLevel: LEVEL_OF.turnClaims - 1 })
+  await s.restart(s.r2)
+  await strand(s, { precondition: ABSENT, idempotencyKey: 'own' })
+  await s.write(s.r1, 'winner', { precondition: ABSENT })
+  await s.reunite()
+  expect(await s.shows(s.r0, { r: 'all' })).toEqual(['failed', 'winner'])
+})
