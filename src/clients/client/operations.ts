@@ -34,7 +34,7 @@ export interface Operation {
   expiresAtMs?: number | undefined
   /** Whether `expiresAtMs` was read from a node, and so is not on the client's clock. */
   readonly isExpiryKept?: boolean | undefined
-  /** The key that makes retries count once. In an atomic bucket, it is generated before the first attempt if absent. */
+  /** The key that makes retries count once. An atomic or conditional write without one gets a generated key. */
   idempotencyKey?: string | undefined
   /** If set, an idempotency key is generated in a bucket of any mode. */
   needsIdempotencyKey?: boolean | undefined
@@ -140,6 +140,10 @@ export const NO_RESPONSE: Failure = {
 
 export const NO_VALUES: readonly StoredSibling[] = []
 export const NO_META: Meta = Object.freeze({})
+
+export function hasCondition({ ifMatch, ifNoneMatch }: Operation): boolean {
+  return (ifMatch ?? ifNoneMatch) !== undefined
+}
 
 export function isLinearizable({ receipt }: Success): boolean {
   return receipt.guarantee === 'linearizable'

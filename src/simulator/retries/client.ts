@@ -176,7 +176,7 @@ export class RetryingClient {
       return result
     })
 
-    const patienceMs = Math.max(this.#silenceMs, attempts.graceMs(sentAt))
+    const patienceMs = Math.max(this.#silenceMs, attempts.graceMs(sentAt, sentAt))
     const result = await (attempts.mayAbandon ? race([pending, wait(time, patienceMs)]) : pending)
     if (result === undefined) {
       this.#silent.add(host)

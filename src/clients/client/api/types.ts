@@ -233,11 +233,11 @@ export interface SetOptions extends ValueOptions {
   /** Makes all writes with this key within 24 hours count as one. It costs a read and some space on the replicas. */
   readonly idempotencyKey?: string | undefined
   /**
-   * Write only if the key matches: an entry's `etag`, `*` for any value, or null for no value. Exact in an atomic
-   * bucket, and best effort elsewhere.
+   * Write only if the key matches: an entry's `etag`, `*` for any value, or null for no value. Of several writes
+   * with the same condition, at most one passes, unless `r` or `w` is below a majority.
    */
   readonly ifMatch?: string | null | undefined
-  /** Write only if the key has no value. Exact in an atomic bucket, and best effort elsewhere. */
+  /** Write only if the key has no value. It is as exact as `ifMatch`. */
   readonly ifNoneMatch?: '*' | undefined
 }
 

@@ -110,7 +110,7 @@ export async function replace(session: Session, call: Call, operation: Operation
     operation.context = recall(session, operation, id)
     return 'again'
   })
-  if (isLww && result.siblings > 1) {
+  if (isLww && !isConditional && result.siblings > 1) {
     // The bucket was deleted and created again as a `siblings` bucket, so the blind write replaced nothing.
     session.settings.forget(bucket)
     call.setDoubt(true)

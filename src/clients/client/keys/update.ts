@@ -12,7 +12,7 @@ import { shownKey } from '../arguments.ts'
 import type { Level } from '../api/types.ts'
 import type { Call } from '../routing/call.ts'
 import { afterConflict } from './conflict-backoff.ts'
-import { isConflict, UnavailableError } from '../errors/errors.ts'
+import { isConflict } from '../errors/errors.ts'
 import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
 import type { Compute, UpdateRun } from '../session/key-queues.ts'
@@ -55,11 +55,6 @@ export async function update(
         continue
       }
       if (!isConflict(error, 'precondition-failed') && !hasKeptExpiryPassed(error, [next])) throw error
-      // An earlier attempt may be on a replica that the retry has not read, and would then count beside a second run.
-      if (call.isInDoubt) {
-        const message = `${described()} failed: the key has changed since an attempt whose result is not known; the write may have been applied`
-        throw new UnavailableError('unavailable', message, { outcome: 'unknown', cause: error })
-      }
     }
     await afterConflict(call, described(), retries, clock.now() - startedAt)
   }
@@ -93,12 +88,11 @@ function majorityRead(get: Operation, settings: KnownSettings | undefined): Oper
   return { ...get, r: atLeastQuorum(get.r ?? settings?.r, settings), sloppy: get.sloppy ?? false }
 }
 
-/** The idempotency key lets a retry find its first attempt, which would otherwise fail its condition. */
 function majorityWrite(put: Operation, settings: KnownSettings | undefined): Operation {
   const w = atLeastQuorum(put.w ?? settings?.w, settings)
   // A node reads a majority for a condition, unless the request names an R.
   const r = put.r === undefined ? undefined : atLeastQuorum(put.r, settings)
-  return { ...put, r, w, context: 'latest', needsIdempotencyKey: true }
+  return { ...put, r, w, context: 'latest' }
 }
 
 /** A majority is always asked for as `quorum`, which follows a change of N, and bypasses the local cache even if N is 1. */

@@ -84,11 +84,13 @@ function watchRequest(
   return { method: 'GET', path, headers, withoutWait: () => watchRequest(keyPath, headers, after, 0) }
 }
 
+/** `reserveMs` is a part of `timeoutMs` that the node must leave for its answer to arrive. */
 export async function sendSingle(
   endpoint: Channel,
   operation: Operation,
   timeoutMs: number,
   signal?: AbortSignal,
+  reserveMs = 0,
 ): Promise<Result> {
   if (operation.combines !== undefined) return NEEDS_BATCH
   const { op, bucket, key, content, watch, isCopy = false } = operation
@@ -96,7 +98,7 @@ export async function sendSingle(
   const deadline = clock.now() + limitMs
   const [method, suffix] = ROUTES[op]
   const path = kvPath(bucket, key) + suffix
-  const headers = headersOf(operation, endpoint, timeoutMs)
+  const headers = headersOf(operation, endpoint, timeoutMs - reserveMs)
   if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
   const body = op === 'increment' ? Buffer.from(JSON.stringify({ by: operation.by })) : content?.bytes
   const request = watch ? watchRequest(path, headers, watch.after, watch.waitMs) : { method, path, headers, body }

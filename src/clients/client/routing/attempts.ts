@@ -8,7 +8,8 @@
 // out for the Node client, and `simulator/retries/client.ts` for a simulated one. `now` is monotonic time.
 //
 // Invariants: `outcome` is `not-applied` only if no attempt can have been applied. A write that fails in doubt ends only
-// after its abandoned attempt has, so that no later write of its key overtakes that attempt.
+// after its abandoned attempt has, so that no later write of its key overtakes that attempt. The exception is a write
+// whose key has changed meanwhile, because its condition or lease then stands in that attempt's way.
 
 import type { Outcome } from '../errors/errors.ts'
 import type { FencedWrite } from './fences.ts'
@@ -27,6 +28,12 @@ const BACKOFF_MS_MIN = 20
 const BACKOFF_MS_MAX = 1000
 /** A call gives up this long before its deadline, so that its error arrives within its timeout. */
 export const MARGIN_MS = 10
+/**
+ * A conditional write may wait for its key's turn for as long as its node is given, and is then refused. This share of the
+ * call's timeout, up to the bound, is kept for that answer, without which the outcome would be unknown.
+ */
+const RESERVE_SHARE = 1 / 20
+const RESERVE_MS_MAX = 250
 /** The answers with which a 503 describes a replica that is away. */
 const ABSENT: readonly unknown[] = ['unreachable', 'failed', 'filling', 'refused:not-serving']
 
@@ -59,8 +66,28 @@ export type Action<Address, T> =
  * | `time-out`      | a timeout that took all the time left    | The call times out                                  |
  * | `fail`          | a fault of the request                   | The call fails with this failure                    |
  * | `fail-for-good` | a refusal that holds for every attempt   | The same, and the write is no longer in doubt       |
+ * | `give-up`       | a refusal because the key has changed    | Like `fail`, but no abandoned attempt is awaited    |
+ * | `undecided`     | a false condition that no key remembers  | The same. A write in doubt fails as `unavailable`   |
  */
-export type Step = 'go-on' | 'next-address' | 'again' | 'later' | 'time-out' | 'fail' | 'fail-for-good'
+export type Step =
+  | 'go-on'
+  | 'next-address'
+  | 'again'
+  | 'later'
+  | 'time-out'
+  | 'fail'
+  | 'fail-for-good'
+  | 'give-up'
+  | 'undecided'
+
+/** An earlier attempt may be the very change that has made the condition false. */
+const UNDECIDED: Failure = {
+  ok: false,
+  code: 'unavailable',
+  message: 'the key has changed since an attempt whose result is not known',
+  outcome: 'unknown',
+  fault: 'request',
+}
 
 const STEP_BY_FAULT: Readonly<Record<Failure['fault'], Step>> = {
   node: 'go-on',
@@ -85,7 +112,12 @@ export interface Rules {
   readonly route: Route | null
   readonly isWrite: boolean
   /** Set for a write of one key. No other write is abandoned. */
-  readonly guard?: Pick<WriteGuard, 'fenced' | 'mayBeAbandoned' | 'isRemembered'> | null
+  readonly guard?: Pick<
+    WriteGuard,
+    'fenced' | 'mayBeAbandoned' | 'isRemembered' | 'isConditional' | 'patienceMs'
+  > | null
+  /** How long an address must have been silent before a read leaves it. A write's guard has its own. */
+  readonly patienceMs?: number
   /** The step after a failure that this kind of request understands. After any other, the fault decides. */
   readonly stepAfter?: ((failure: Failure, now: number) => Step | undefined) | undefined
 }
@@ -116,6 +148,8 @@ export class Attempts<Address, T> {
   tried: Address[] = []
   /** Whether an attempt that is no longer awaited may have been applied. Only the same write may then be repeated. */
   isInDoubt: boolean
+  /** How long the answer to the latest attempt is awaited beyond that attempt's time limit. */
+  reserveMs = 0
   readonly #call: Caller
   readonly #rules: Rules
   readonly #addresses: Addresses<Address>
@@ -158,9 +192,10 @@ export class Attempts<Address, T> {
     return !this.#rules.isWrite || (this.#state === 'sent' && this.#rules.guard?.mayBeAbandoned === true)
   }
 
-  /** For how much longer the open attempt should be awaited although its address is silent. */
-  graceMs(now: number): number {
-    return Math.max(0, this.#uploadedAt - now, this.fenced?.graceMs(now) ?? 0)
+  /** For how much longer the open attempt should be awaited although its address has been silent since `silentAt`. */
+  graceMs(now: number, silentAt: number): number {
+    const patienceMs = (this.#rules.guard ?? this.#rules).patienceMs ?? 0
+    return Math.max(0, this.#uploadedAt - now, silentAt + patienceMs - now, this.fenced?.graceMs(now) ?? 0)
   }
 
   /** Whether this failure of the open attempt should keep all calls away from its address. */
@@ -179,7 +214,11 @@ export class Attempts<Address, T> {
     if (waitMs > 0) return { type: 'pause', ms: Math.ceil(waitMs) }
     const address = this.#addresses.choose(this.#rules.route, this.tried, now)
     if (address === null) return this.#endRound(now)
-    const leftMs = this.#call.deadline - now
+    const needsReserve = !this.isInDoubt && this.#rules.guard?.isConditional === true
+    this.reserveMs = needsReserve ? Math.floor(Math.min(RESERVE_MS_MAX, this.#call.timeoutMs * RESERVE_SHARE)) : 0
+    const leftMs = this.#call.deadline - now - this.reserveMs
+    if (needsReserve && leftMs < this.reserveMs)
+      return this.onError(this.#attemptMs === 0 ? this.#call.timedOut() : this.#call.exhausted())
     const shareMs = Math.min(this.#attemptMsMax, Math.max(ATTEMPT_MS_MIN, this.#call.timeoutMs / 3))
     this.#isLast = this.#addresses.endpoints.length === 1 || leftMs <= shareMs
     this.#attemptMs = Math.max(1, Math.ceil(this.#isLast ? leftMs : shareMs))
@@ -231,7 +270,16 @@ export class Attempts<Address, T> {
       case 'fail-for-good':
         this.isInDoubt = false
         return this.onError(this.#call.refused(failure))
+      case 'give-up':
+        return this.#giveUp(failure)
+      case 'undecided':
+        return this.#giveUp(this.isInDoubt ? UNDECIDED : failure)
     }
+  }
+
+  #giveUp(failure: Failure): Action<Address, T> {
+    this.#state = 'ended'
+    return { type: 'fail', error: this.#call.refused(failure) }
   }
 
   #stepAfter(failure: Failure, now: number): Step {

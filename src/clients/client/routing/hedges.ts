@@ -5,7 +5,7 @@
 // (Dean and Barroso, "The Tail at Scale", 2013). A node that stays silent was not overloaded, and the limit starts anew.
 
 import type { Endpoint } from './endpoint.ts'
-import { clearTimeout, setTimeout } from '../time.ts'
+import { clearTimeout, setImmediate, setTimeout } from '../time.ts'
 
 const SHARE = 0.05
 /** The most hedges in one burst. It equals the most operations that can be in flight to one node. */
@@ -44,8 +44,12 @@ export class Hedges {
       const onSilence = (): void => {
         const waitMs = graceMs?.() ?? 0
         clearTimeout(grace)
-        if (waitMs > 0) grace = setTimeout(() => silence.isSilent && onSilence(), Math.ceil(waitMs))
+        if (waitMs > 0) grace = setTimeout(() => setImmediate(afterGrace), Math.ceil(waitMs))
         else hedge()
+      }
+      // This runs once the connections have been read, because it may have been this process that paused.
+      const afterGrace = (): void => {
+        if (silence.isSilent && silence.listeners.has(onSilence)) onSilence()
       }
       silence.listeners.add(onSilence)
       attempt.then(end, () => end(attempt))

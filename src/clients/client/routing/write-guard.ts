@@ -6,15 +6,24 @@
 // age at which a node would still accept it, and names the bucket's generation. It is refused if the key does not
 // remember that far back, or in another generation.
 //
+// In the other modes, a conditional write or an increment has only its idempotency key. That is enough once its node has
+// been paused for a second, because the node must then rule out a retry (`dynamo/coordinator/write/paused-writes.ts`).
+// These attempts name the generation too. A request about a lease needs nothing, because a late one costs at most a
+// second computation.
+//
 // A guard changes only its own state. It returns each attempt as a copy of the operation, and what a refusal means for
 // other writes in a `Verdict`, which its caller passes to `learn`.
 
 import { FencedWrite, type Fences, type LateAttempt } from './fences.ts'
 import { DATE_PRECISION_MS } from '../requests/node-clock.ts'
-import { type Failure, keyId, type Mode, type Operation } from '../operations.ts'
+import { type Failure, hasCondition, keyId, type Mode, type Operation } from '../operations.ts'
 
 /** With fewer replicas, every quorum includes the silent one, so no attempt is abandoned. */
 export const REPLICAS_MIN = 3
+/** How long a node must be silent before an attempt that has only its idempotency key is abandoned. */
+const PAUSE_MS_MIN = 1000
+/** The same for a request about a lease. A shorter silence may be that of a busy node. */
+export const LEASE_PATIENCE_MS = 500
 const BUSY_MS = 60_000
 const BUSY_KEYS_MAX = 1000
 
@@ -40,11 +49,11 @@ export interface GuardDeps {
 }
 
 /** What keeps an attempt from undoing its retry. */
-type Protection = 'fence' | 'claimed-age' | 'none'
+type Protection = 'fence' | 'claimed-age' | 'idempotency-key' | 'lease' | 'none'
 
 /** The step after a failure (`attempts.ts`), and what the failure means for other writes. */
 export interface Verdict {
-  readonly step: 'again' | 'fail' | 'fail-for-good'
+  readonly step: 'again' | 'fail' | 'fail-for-good' | 'give-up' | 'undecided'
   /** Corrections of what the client knows about the bucket. */
   readonly facts?: Pick<BucketFacts, 'hedgeGeneration' | 'hasFences'>
   readonly lateAttempt?: LateAttempt | null
@@ -57,11 +66,12 @@ export class WriteGuard {
   fenced: FencedWrite | null = null
   /** Whether an atomic key remembers the result under an idempotency key. */
   isRemembered = false
-  /** Whether the latest attempt has a fence with an end or a claimed age, so that it cannot undo its retry. */
+  /** Whether the latest attempt has a protection, so that it cannot undo its retry. */
   mayBeAbandoned = false
   readonly #deps: GuardDeps
   readonly #operation: Operation
   #number: ReturnType<GuardDeps['number']> | null = null
+  #protection: Protection = 'none'
   #firstAt = 0
   #isHedgeRefused = false
 
@@ -73,6 +83,22 @@ export class WriteGuard {
   /** Whether only the bucket's mode, which is unknown, can tell if the write may be repeated. */
   get needsSettings(): boolean {
     return this.#lacksKey && this.#facts?.settings === undefined
+  }
+
+  /** How long the node of the latest attempt must have been silent before that attempt is abandoned. */
+  get patienceMs(): number {
+    if (this.#protection === 'lease') return LEASE_PATIENCE_MS
+    return this.#protection === 'idempotency-key' ? PAUSE_MS_MIN : 0
+  }
+
+  /** Whether the write has a condition, outside an atomic bucket. No key then remembers that the condition has failed. */
+  get isConditional(): boolean {
+    return hasCondition(this.#operation) && !this.#isAtomic
+  }
+
+  /** A bucket that becomes atomic on its first write does not show that mode in its settings until then. */
+  get #isAtomic(): boolean {
+    return this.#operation.expectConflict === 'atomic' || this.#facts?.settings?.isAtomic === true
   }
 
   get #facts(): Readonly<BucketFacts> | undefined {
@@ -91,35 +117,37 @@ export class WriteGuard {
   nextAttempt(isInDoubt: boolean, timeoutMs: number, now: number): Operation | Failure {
     const operation = this.#operation
     const facts = this.#facts
-    // A bucket that becomes atomic on its first write does not show that mode in its settings until then.
-    const isAtomic = operation.expectConflict === 'atomic' || facts?.settings?.isAtomic === true
+    const isAtomic = this.#isAtomic
     if (isInDoubt && isAtomic && this.#lacksKey) return NOT_REPEATABLE
 
     // Each attempt counts as the first until one may have been applied.
-    const claimsAge = !isInDoubt && this.#beginFirst(isAtomic, now) === 'claimed-age'
-    this.mayBeAbandoned = (claimsAge || this.fenced?.isBounded === true) && facts?.hedgeGeneration !== undefined
+    if (!isInDoubt) this.#beginFirst(isAtomic, now)
+    const claimsAge = !isInDoubt && this.#protection === 'claimed-age'
+    const reliesOnKey = this.#protection === 'idempotency-key' && !this.#isHedgeRefused
+    const hedgeGeneration = claimsAge || reliesOnKey || this.fenced?.isBounded ? facts?.hedgeGeneration : undefined
+    this.mayBeAbandoned = hedgeGeneration !== undefined || this.#protection === 'lease'
     const idempotencyKey = this.#idempotencyKey
     let retryAgeMs: number | undefined
     // A request may take longer than an attempt's timeout, in a batch or on a slow link, but at most twice as long.
     if (claimsAge) retryAgeMs = 2 * timeoutMs + DATE_PRECISION_MS
-    else if (isInDoubt && idempotencyKey !== undefined) retryAgeMs = Math.ceil(now - this.#firstAt)
-    const hedgeGeneration = this.mayBeAbandoned ? facts?.hedgeGeneration : undefined
+    else if (isInDoubt && idempotencyKey !== undefined) retryAgeMs = Math.max(1, Math.ceil(now - this.#firstAt))
     const expectConflict = followsMode(operation) ? facts?.mode : operation.expectConflict
     return { ...operation, expectConflict, idempotencyKey, retryAgeMs, hedgeGeneration }
   }
 
-  #beginFirst(isAtomic: boolean, now: number): Protection {
+  #beginFirst(isAtomic: boolean, now: number): void {
     const { bucket, key, needsIdempotencyKey } = this.#operation
-    if ((isAtomic || needsIdempotencyKey === true) && this.#lacksKey) this.#number = this.#deps.number(bucket, key)
+    const needsKey = isAtomic || needsIdempotencyKey === true || hasCondition(this.#operation)
+    if (needsKey && this.#lacksKey) this.#number = this.#deps.number(bucket, key)
     this.isRemembered = isAtomic && this.#idempotencyKey !== undefined
     this.#firstAt = now
-    const protection = this.#protection(now)
-    this.fenced = protection === 'fence' ? (this.fenced ?? new FencedWrite()) : null
-    return protection
+    this.#protection = this.#chooseProtection(now)
+    this.fenced = this.#protection === 'fence' ? (this.fenced ?? new FencedWrite()) : null
   }
 
-  #protection(now: number): Protection {
-    const { op, bucket, key, expectConflict, ifMatch, ifNoneMatch, leaseToken, isRepeatable } = this.#operation
+  #chooseProtection(now: number): Protection {
+    const { op, bucket, key, expectConflict, ifMatch, leaseToken, isRepeatable } = this.#operation
+    if (leaseToken !== undefined) return 'lease'
     const facts = this.#facts
     if (facts?.settings === undefined || facts.hedgeGeneration === undefined || this.#isHedgeRefused) return 'none'
     if (facts.settings.n < REPLICAS_MIN || !this.#deps.hasSeveralAddresses()) return 'none'
@@ -127,9 +155,12 @@ export class WriteGuard {
       const isBusy = now < (this.#deps.busyUntil.get(keyId(bucket, key)) ?? 0)
       return facts.settings.isAtomic && isRepeatable !== true && !isBusy ? 'claimed-age' : 'none'
     }
-    // With a condition or a lease, the first attempt could make its retry fail.
-    const isPlain = (op === 'put' || op === 'delete') && (ifMatch ?? ifNoneMatch ?? leaseToken) === undefined
-    return isPlain && facts.hasFences === true && facts.settings.keepsVersions ? 'fence' : 'none'
+    if (op === 'increment') return 'idempotency-key'
+    if (op !== 'put' && op !== 'delete') return 'none'
+    const { keepsVersions } = facts.settings
+    if (!hasCondition(this.#operation)) return keepsVersions && facts.hasFences === true ? 'fence' : 'none'
+    // A late delete of a counter, set or map finds no trace of its retry. Only an ETag keeps it from a later value.
+    return keepsVersions || ifMatch !== '*' ? 'idempotency-key' : 'none'
   }
 
   /** Returns null if the failure has nothing to do with the guard's options. */
@@ -145,13 +176,17 @@ export class WriteGuard {
         return { step: 'again', facts: facts ?? { hasFences: false } }
       }
     }
-    if (this.mayBeAbandoned && (code === 'hedge-refused' || code === 'retry-too-old')) {
+    const isClaimRefused = code === 'retry-too-old' && this.#protection === 'claimed-age'
+    if (this.mayBeAbandoned && (code === 'hedge-refused' || isClaimRefused)) {
       this.#isHedgeRefused = true
       return facts === null ? { step: 'again', isKeyBusy: true } : { step: 'again', facts }
     }
     // The key remembers a failed condition under the idempotency key, so no earlier attempt can apply any more.
     if (code === 'precondition-failed' && this.isRemembered) return { step: 'fail-for-good' }
-    return code === 'retry-too-old' ? { step: 'fail' } : null
+    if (code === 'precondition-failed') return this.isConditional ? { step: 'undecided' } : null
+    if (code === 'lease-lost') return { step: 'give-up' }
+    if (code === 'retry-too-old') return { step: this.isConditional ? 'give-up' : 'fail' }
+    return null
   }
 
   /** Releases a generated idempotency key, which must not be sent again. Call after the last attempt. */

@@ -5,12 +5,13 @@ import { inClientTerms } from './advice.ts'
 import { invalid, timeoutMsOf } from '../arguments.ts'
 import type { Step } from '../routing/attempts.ts'
 import { Call, type CallSpec } from '../routing/call.ts'
+import { ContendedKeys } from '../routing/contended-keys.ts'
 import { ContextMemory } from './context-memory.ts'
 import { AuthError, ClosedError, type QuorateError, UnavailableError } from '../errors/errors.ts'
 import { HotReads } from '../routing/hot-reads.ts'
 import { type HttpRequest, type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import { KeyQueues } from './key-queues.ts'
-import { type Failure, isLinearizable, type Operation, type Success } from '../operations.ts'
+import { type Failure, hasCondition, isLinearizable, type Operation, type Result, type Success } from '../operations.ts'
 import { type Request, withRetries } from '../routing/retry.ts'
 import { Sender } from '../routing/sender.ts'
 import { isMajority, type KnownSettings, needsAllReplicas, SettingsCache } from './settings-cache.ts'
@@ -20,7 +21,7 @@ import { clock } from '../time.ts'
 import { Topology } from '../routing/topology.ts'
 import type { ClientOptions, Receipt, WaitOptions } from '../api/types.ts'
 import { Warnings } from '../warnings.ts'
-import { followsMode, type GuardDeps, learn, WriteGuard } from '../routing/write-guard.ts'
+import { followsMode, type GuardDeps, LEASE_PATIENCE_MS, learn, WriteGuard } from '../routing/write-guard.ts'
 import { WriteNumbers } from './write-numbers.ts'
 
 const TIMEOUT_MS_DEFAULT = 10_000
@@ -50,6 +51,7 @@ export class Session {
   readonly #sender: Sender
   readonly #guardDeps: GuardDeps
   readonly #hotReads = new HotReads()
+  readonly #contendedKeys = new ContendedKeys()
   #calls = 0
   #isContinuing = false
   #onIdle: (() => void) | null = null
@@ -170,15 +172,21 @@ export class Session {
     const settings = this.settings.known(bucket)
     const stays = this.topology.discovers && staysWithSilentPrimary(operation, settings)
     const guard = op === 'get' ? null : new WriteGuard(this.#guardDeps, operation)
+    const isConditional = hasCondition(operation)
+    const joins = mayJoin(operation, settings) && !(isConditional && this.#contendedKeys.has(operation, clock.now()))
+    const leaseReads: Promise<Result>[] | null = op === 'get' && operation.leaseMs !== undefined ? [] : null
     const send: Request<Success>['send'] = (endpoint, timeoutMs, attempts) => {
       const next = guard?.nextAttempt(attempts.isInDoubt, timeoutMs, clock.now()) ?? operation
       if ('ok' in next) throw call.refused(next)
-      return this.#sender.send(endpoint, { call, attempts, operation: next, timeoutMs })
+      const sent = this.#sender.send(endpoint, { call, attempts, operation: next, timeoutMs })
+      leaseReads?.push(sent)
+      return sent
     }
     const request: Request<Success> = {
-      route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings), stays },
+      route: isHot ? null : { bucket, key, n: settings?.n, joins, stays },
       isWrite: op !== 'get',
-      isHedged: !stays && (op !== 'get' || operation.leaseMs === undefined),
+      isHedged: !stays,
+      patienceMs: leaseReads === null ? 0 : LEASE_PATIENCE_MS,
       isQueued: true,
       guard,
       send: (endpoint, timeoutMs, attempts) =>
@@ -188,19 +196,21 @@ export class Session {
               .then((failure) => failure ?? send(endpoint, timeoutMs, attempts))
           : send(endpoint, timeoutMs, attempts),
       stepAfter: (failure, now) => {
+        if (isConditional) this.#noteRefusal(operation, failure, now)
         const verdict = guard?.onFailure(failure, now)
         if (!verdict) return this.#stepAfter(call, operation, failure) ?? stepAfter?.(failure)
         learn(this.#guardDeps, operation, verdict, now)
         return verdict.step
       },
     }
-    let result: Success
+    let result: Success | undefined
     try {
       result = await withRetries(this.topology, call, request)
     } finally {
       guard?.end()
+      if (leaseReads !== null) for (const sent of leaseReads) void this.#releaseUnused(operation, sent, result)
     }
-    if ((operation.ifMatch ?? operation.ifNoneMatch) !== undefined) this.#noteCondition(operation, result.receipt)
+    if (isConditional) this.#noteCondition(operation, result.receipt)
     const isAtomic = isLinearizable(result)
     if (isAtomic) this.warnings.checkAtomicWrite(operation)
     this.settings.noteAtomic(bucket, isAtomic)
@@ -208,8 +218,31 @@ export class Session {
     return result
   }
 
-  #stepAfter(call: Call, operation: Operation, { code, problem, receipt }: Failure): Step | undefined {
-    if (code === 'precondition-failed') this.#noteCondition(operation, parseReceipt(receipt))
+  /** Releases a lease that another attempt than the `used` one has got. Every caller would wait for it to expire. */
+  async #releaseUnused({ bucket, key }: Operation, sent: Promise<Result>, used: Success | undefined): Promise<void> {
+    try {
+      const result = await sent
+      const leaseToken = result.ok && result !== used ? result.lease?.token : undefined
+      if (leaseToken === undefined) return
+      const release: Operation = { op: 'release', bucket, key, leaseToken }
+      await this.call(
+        () => 'release of a lease',
+        true,
+        {},
+        (call) => this.execute(call, release),
+      )
+    } catch {
+      // The lease expires by itself.
+    }
+  }
+
+  #noteRefusal(conditional: Operation, { code, receipt }: Failure, now: number): void {
+    if (code === 'precondition-failed') this.#noteCondition(conditional, parseReceipt(receipt))
+    // A write that has not got its key's turn has missed its quorum.
+    if (code === 'precondition-failed' || code === 'quorum-not-met') this.#contendedKeys.note(conditional, now)
+  }
+
+  #stepAfter(call: Call, operation: Operation, { code, problem }: Failure): Step | undefined {
     if (code !== 'wrong-bucket-mode') return undefined
     if (problem?.['configured'] !== true) return 'fail'
     this.settings.noteMode(operation.bucket, problem['conflict'])
@@ -258,7 +291,7 @@ export class Session {
 /**
  * Whether the operation may go to any primary replica, to share a batch with other calls (`routing/affinity.ts`).
  *
- * Atomic and conditional writes, changes of data types and lease requests may not, because they are cheapest on the key's first primary
+ * Atomic writes, changes of data types and lease requests may not, because they are cheapest on the key's first primary
  * replica. Neither may any other call in a bucket with eviction, the only kind that has leases: a replica keeps the
  * keys that are read through it, so a cache holds most if each key is read through one replica.
  */
@@ -266,7 +299,7 @@ function mayJoin(operation: Operation, settings: KnownSettings | undefined): boo
   const { op, content } = operation
   if (settings === undefined || settings.evicts || (content?.bytes.length ?? 0) > JOINED_BYTES_MAX) return false
   if (settings.isAtomic) return op === 'get'
-  if ((operation.ifMatch ?? operation.ifNoneMatch) !== undefined) return false
+  if (hasCondition(operation) && !settings.keepsVersions) return false
   return usesMajorities(operation, settings) && op !== 'increment' && op !== 'update'
 }
 
