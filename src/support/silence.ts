@@ -42,6 +42,8 @@ export class Silence {
   isSilent = false
   /** When the peer last fell silent. */
   beganAt: number = -Infinity
+  /** While the peer is silent: since when it has not answered. That is `beganAt`, or the time of the probe before it. */
+  unansweredSince: number = -Infinity
   /** The callbacks to run when the peer falls silent. */
   readonly listeners: Set<() => void> = new Set()
   readonly #clock: SilenceClock
@@ -111,6 +113,7 @@ export class Silence {
     if (this.isSilent) return
     this.isSilent = true
     this.beganAt = this.#clock.monotonic()
+    if (this.#stepsLeft === null) this.unansweredSince = this.beganAt
     for (const listener of this.listeners) listener()
   }
 
@@ -134,6 +137,7 @@ export class Silence {
     const leftMs = this.#quietSince + pauseMs - this.#clock.monotonic()
     if (leftMs >= 1) return this.#checkAfter(Math.min(leftMs, quietMs))
     this.#hasAskedSinceProbe = false
+    this.unansweredSince = this.#clock.monotonic()
     this.#awaitProbe(STEPS)
     if (!probe()) this.#stepsLeft = null
   }

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
+import { EarlyHedges } from '../../../src/dynamo/coordinator/replicas/early-hedges.ts'
 import { FanOut } from '../../../src/dynamo/coordinator/replicas/fan-out.ts'
 import type { ReadRoundResult } from '../../../src/dynamo/coordinator/read/read-result.ts'
 import { ReadRound } from '../../../src/dynamo/coordinator/read/read-round.ts'
@@ -24,11 +25,12 @@ const EMPTY: ReadAnswer = {
 async function verdictWhere(
   hangs: (member: string) => boolean,
   fallbacks: readonly string[] = [],
+  linkOfZAt = 0,
 ): Promise<[string, number]> {
   const time = new VirtualTime()
   const { clock } = new SimulatedProcess(time, 'x')
   const replicas: Pick<Replicas, 'read' | 'reachable'> = {
-    reachable: () => true,
+    reachable: (member) => member !== 'z' || time.now >= linkOfZAt,
     read: (member, _question, _deadlineAt, done) => {
       if (!hangs(member)) time.after(member === 'z' ? 5 : 0, () => done(EMPTY))
     },
@@ -53,7 +55,9 @@ async function verdictWhere(
     () => {},
     resolve,
   )
-  new FanOut(clock, 1000, 100).run(round)
+  const fanOut = new FanOut(clock, 1000, 100, new EarlyHedges({ silent: new Set(), reachable: replicas.reachable }))
+  fanOut.run(round)
+  if (linkOfZAt > 0) time.after(linkOfZAt, () => fanOut.hedges?.wake())
   const { verdict } = await time.runToCompletion(promise, 5000)
   return [verdict.counts.fallbackCount > 0 ? 'sloppy' : verdict.state, time.now]
 }
@@ -72,3 +76,6 @@ test('the third primary takes the place of one that hangs, although a fallback w
 
 test('a fallback is asked when the third primary has not answered within a hedge delay either', async () =>
   expect(await verdictWhere((member) => 'yz'.includes(member), ['f'])).toEqual(['sloppy', 200]))
+
+test('a primary whose link comes back takes the place of one that hangs', async () =>
+  expect(await verdictWhere((member) => member === 'y', [], 300)).toEqual(['met', 305]))

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { OverdueMembers } from '../../../src/dynamo/coordinator/overdue-members.ts'
+import { EarlyHedges } from '../../../src/dynamo/coordinator/replicas/early-hedges.ts'
 import { FanOut } from '../../../src/dynamo/coordinator/replicas/fan-out.ts'
 import { FullReplicas } from '../../../src/dynamo/coordinator/replicas/full-replicas.ts'
 import type { WriteAnswer } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
@@ -26,10 +27,12 @@ interface Script {
   /** The primaries of the other ring layout, if the partition is moving. */
   readonly others?: readonly string[]
   readonly timeoutMs?: number
+  /** When the link to `c` comes back. The write then uses no fallbacks. */
+  readonly linkOfCAt?: number
 }
 
 /** Returns the time of the verdict, which must be `met`, and the primaries that had acknowledged by then. */
-async function play({ w = 2, others, timeoutMs = 1000, ...script }: Script): Promise<[number, string]> {
+async function play({ w = 2, others, timeoutMs = 1000, linkOfCAt, ...script }: Script): Promise<[number, string]> {
   const time = new VirtualTime()
   const { clock } = new SimulatedProcess(time, 'x')
   const delaysMs: Script['delaysMs'] = { f: 1, g: 1, ...script.delaysMs }
@@ -45,7 +48,7 @@ async function play({ w = 2, others, timeoutMs = 1000, ...script }: Script): Pro
       () => 'x',
       () => false,
     ),
-    reachable: (member) => member in delaysMs,
+    reachable: (member) => member in delaysMs && (member !== 'c' || time.now >= (linkOfCAt ?? 0)),
     write: (member, hintFor, { done }) =>
       void time.after(delaysMs[member]!, () => done(answerOf(member, hintFor), member)),
   }
@@ -60,7 +63,7 @@ async function play({ w = 2, others, timeoutMs = 1000, ...script }: Script): Pro
       fallbacks: ['f', 'g'],
       others: others ? { primaries: others, w, bucketR: 2, bucketW: w } : null,
       w,
-      sloppy: true,
+      sloppy: linkOfCAt === undefined,
       overdue,
       deadlineAt: timeoutMs,
     },
@@ -72,7 +75,9 @@ async function play({ w = 2, others, timeoutMs = 1000, ...script }: Script): Pro
     },
     { explanation: null, onVerdict: resolve, onRoundEnd: () => {} },
   )
-  new FanOut(clock, timeoutMs, HEDGE_MS).run(round)
+  const hedges = new EarlyHedges({ silent: new Set(), reachable: replicas.reachable })
+  new FanOut(clock, timeoutMs, HEDGE_MS, hedges).run(round)
+  if (linkOfCAt !== undefined) time.after(linkOfCAt, () => hedges.wake())
   const { verdict, written } = await time.runToCompletion(promise, 5000)
   expect(verdict.state).toBe('met')
   return [time.now, written.map(({ member }) => member).join(' ')]
@@ -80,6 +85,7 @@ async function play({ w = 2, others, timeoutMs = 1000, ...script }: Script): Pro
 
 test.each<[string, Script, number, string]>([
   ['waits for no third primary', { delaysMs: { a: 2, b: 3, c: 50 } }, 3, 'a b'],
+  ['asks a primary whose link comes back', { delaysMs: { a: 2, b: FROZEN, c: 3 }, linkOfCAt: 300 }, 303, 'a c'],
   ['prefers the second primary to a hint', { delaysMs: { a: 2, b: 50 } }, 50, 'a b'],
   ['prefers a primary to a hint at W=1', { delaysMs: { a: 50 }, w: 1 }, 50, 'a'],
   ['counts a hint at once if the primaries cannot make W', { delaysMs: { a: 50, b: 2 }, w: 3 }, 50, 'b a'],

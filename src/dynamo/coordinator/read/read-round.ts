@@ -83,6 +83,8 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   /** The next positions in the lists of primaries and fallbacks. */
   #primariesAsked = 0
   #fallbacksAsked = 0
+  /** The primaries that had no link when it was their turn to be asked. */
+  #unlinked: Set<string> | null = null
   #tally: ReadTally<RefusalReason>
   #keyState: KeyState = EMPTY_KEY_STATE
   #evictedUpTo: HybridTime = 0
@@ -133,6 +135,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
       if (this.#params.askAll) this.#askPrimariesBefore(this.#lastResortsAt)
       this.#askMore()
       this.#hedgeSilentMembers()
+      if (this.#state === 'hedged') this.#askRelinked()
     }
     this.#endIfDecided()
   }
@@ -195,8 +198,9 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
 
   #tryAsk(member: string, role: ReadRole): void {
     const { overdue, skipsOverdue } = this.#params
-    const isSkipped = !this.#replicas.reachable(member) || (skipsOverdue && overdue?.has(member))
-    if (!isSkipped) return this.ask(member, role)
+    const isLinked = this.#replicas.reachable(member)
+    if (isLinked && !(skipsOverdue && overdue?.has(member))) return this.ask(member, role)
+    if (!isLinked && role === 'primary') (this.#unlinked ??= new Set()).add(member)
     this.#explanation?.note(member, standsInFor(role), 'unreachable', this.fanOut.clock.monotonic())
     this.#note({ type: 'unreachable', replica: member })
   }
@@ -336,6 +340,13 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     // asked get a hedge delay of their own if they can complete the read.
     if (maySuffice()) this.after(this.fanOut.hedgeDelayMs(), () => this.hedge())
     else this.#askFallbacks()
+  }
+
+  /** Asks the primaries whose links have come back. They may be behind, so only a round that has hedged does. */
+  #askRelinked(): void {
+    if (this.#unlinked === null) return
+    for (const primary of this.#unlinked)
+      if (this.#replicas.reachable(primary) && this.#unlinked.delete(primary)) this.ask(primary, 'primary')
   }
 
   /** Asks one fallback for each primary that has not answered. */

@@ -60,7 +60,7 @@ export class EarlyHedges {
     waiter.waiterIndex = NOT_WAITING
   }
 
-  /** Notifies all waiters. Call when a member has become silent. */
+  /** Notifies all waiters. Call when a member has become silent, or reachable again. */
   wake(): void {
     for (const waiter of [...this.#waiters]) if (waiter.waiterIndex !== NOT_WAITING) waiter.onSilence()
   }

@@ -16,7 +16,7 @@ export interface Timed {
   begin(fanOut: FanOut): void
   /** Called when the hedge delay or the deadline has passed. */
   onTime(isHedge: boolean): void
-  /** Called when a member falls silent, and after `begin` if one is silent already. */
+  /** Called when a member falls silent or is linked again, and after `begin` if one is silent already. */
   onSilence?(hedges: EarlyHedges): void
 }
 
@@ -198,7 +198,7 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
     this.#leave()
   }
 
-  /** Runs `evaluate`, which may ask another replica in place of the silent one. */
+  /** Runs `evaluate`, which may ask another replica in place of a silent one, or one that is reachable again. */
   onSilence(): void {
     this.#depth++
     this.#leave()

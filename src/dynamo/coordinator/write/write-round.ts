@@ -102,6 +102,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   #state: WriteState = 'awaiting-primaries'
   /** When the caller got the verdict, in monotonic time. */
   #reportedAt = 0
+  /** The primaries that had no link when they were to be asked. */
+  #unlinked: Set<string> | null = null
   /** Null until a primary is slow or absent. */
   #fallbacksInUse: WriteFallbacks | null = null
   /** The requests that wait until a replica that was full has accepted the write. Null if requests need not wait. */
@@ -137,6 +139,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     const { replicas, clock } = this.#deps
     if (!replicas.reachable(member)) {
       this.#owner.explanation?.note(member, hintFor, 'unreachable', clock.monotonic())
+      if (hintFor === null) (this.#unlinked ??= new Set()).add(member)
       this.#giveUpOn(member, hintFor, 'unreachable')
     } else if (this.#deferred !== null && !replicas.full.has(member)) {
       this.#deferred.push({ member, hintFor })
@@ -184,6 +187,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   protected evaluate(): void {
+    this.#askRelinked()
     this.#owner.inTurn?.evaluate(this.#state !== 'awaiting-primaries')
     if (this.#isCallerWaiting) {
       this.#fallbacksInUse?.assignForMovingQuorums()
@@ -246,6 +250,13 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
 
   protected expire(): void {
     this.#answers.close()
+  }
+
+  /** Asks the primaries whose links have come back, unless the write is decided without them. */
+  #askRelinked(): void {
+    if (this.#unlinked === null || !this.#isCallerWaiting || this.#answers.state !== 'pending') return
+    for (const primary of this.#unlinked)
+      if (this.#deps.replicas.reachable(primary) && this.#unlinked.delete(primary)) this.#tryAsk(primary, null)
   }
 
   #giveUpOn(member: string, hintFor: HintFor, why: 'failed' | 'unreachable'): void {

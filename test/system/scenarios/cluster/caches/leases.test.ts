@@ -82,6 +82,20 @@ test('one of 100 clients computes, and another takes over only after a dead hold
   expect(tookOver - died).toBeLessThan(2300)
 })
 
+test('a lease owner is passed over after half a second of silence, and knows of the lease when it wakes', async () => {
+  const s = await Scenario.begin({ bucket: PRESETS.cache, timings: { heartbeatMs: 500, failureTimeoutMs: 5000 } })
+  const { time } = s.cluster
+  s.r0.process!.pause(1500)
+  const pausedAt = time.now
+  const lease = await acquire(s, s.r1)
+  expect(time.now - pausedAt).toBeGreaterThanOrEqual(500)
+  expect((await read(s, s.r2)).lease.granted).toBeUndefined()
+  expect(time.now - pausedAt).toBeLessThan(1000)
+  await pass(s, 1000)
+  expect((await read(s, s.r0)).lease.granted).toBeUndefined()
+  expect(await s.put(s.r1, 'computed', { lease })).toMatchObject({ type: 'stored' })
+})
+
 test.each(['put', 'delete'] as const)('a %s during the computation voids the lease at once', async (kind) => {
   const s = await begin()
   const lease = await acquire(s, s.f)
