@@ -92,3 +92,24 @@ test('a refusal that is final for all attempts ends the doubt, and the wait', ()
   expect(attempts.onFailure('b', problem(412, 'precondition-failed'), 210)).toMatchObject({ type: 'fail' })
   expect(attempts.outcome).toBe('not-applied')
 })
+
+const CONDITIONAL = { guard: { isConditional: true }, stepAfter: () => 'undecided' }
+
+test('a false condition leaves a write unknown only after an attempt in doubt', () => {
+  const refusal = problem(412, 'precondition-failed')
+  expect(sentWrite({ rules: CONDITIONAL }).onFailure('a', refusal, 10)).toMatchObject(failWith('precondition-failed'))
+  const attempts = sentWrite({ rules: CONDITIONAL })
+  attempts.onSilent('a', 1100)
+  expect(attempts.onFailure('b', refusal, 1110)).toMatchObject(failWith('unavailable'))
+  expect(attempts.outcome).toBe('unknown')
+})
+
+test('a conditional write keeps time for its last answer, and uses that time only to end a doubt', () => {
+  const rules = { guard: CONDITIONAL.guard }
+  const withoutTurn = problem(503, 'quorum-not-met', { outcome: 'not-applied' })
+  expect(sentWrite({ rules }).onFailure('a', withoutTurn, 2500)).toMatchObject({ type: 'send', timeoutMs: 350 })
+  const late = sentWrite({ rules })
+  expect(late.onFailure('a', withoutTurn, 2800)).toMatchObject(failWith('exhausted'))
+  expect(late.outcome).toBe('not-applied')
+  expect(sentWrite({ rules }).onFailure('a', UNKNOWN, 2800)).toMatchObject({ type: 'send', timeoutMs: 200 })
+})

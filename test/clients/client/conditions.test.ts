@@ -1,7 +1,9 @@
 // An entry's `etag` is a condition for a write, also if the key has no value.
 
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { startCluster } from '../../server/http/in-memory-node.ts'
+import { createClient } from '../../../src/clients/client/index.ts'
+import { repeatingProxy } from './repeating-proxy.ts'
 import { serve } from './served-node.ts'
 
 const FAILED = { code: 'precondition-failed', outcome: 'not-applied' }
@@ -39,3 +41,31 @@ test('only a condition with an R or W below a majority warns, also where exact o
   const warned = warn.mock.calls.map(([message]) => /^bucket '(.+)' has checked a condition/.exec(String(message))?.[1])
   expect(warned).toEqual(['low-r', 'low-w', 'failing'])
 })
+
+test.for(['siblings', 'lww'] as const)(
+  'the only writer of a key passes in %s although answers are lost',
+  async (mode) => {
+    const { port } = await serve()
+    let requests = 0
+    const url = await repeatingProxy(port, async (forward) => {
+      const answer = await forward()
+      if (++requests % 2 === 1) throw new Error('the answer is lost')
+      return answer
+    })
+    const db = createClient(url, { token: 'admin', discover: false, timeout: '30s', warnings: false })
+    onTestFinished(() => db.close())
+    const bucket = await db[mode]('b')
+    const created = await bucket.set('k', 1, { ifNoneMatch: '*' })
+    expect(created.created).toBe(true)
+    const { etag } = await bucket.set('k', 2, { ifMatch: created.etag })
+    expect(await bucket.getEntry('k')).toMatchObject({ value: 2, etag })
+    expect(await bucket.delete('k', { ifMatch: etag })).toBe(true)
+    const batch = await Promise.all(['k', 'other'].map((key) => bucket.set(key, 3, { ifNoneMatch: '*' })))
+    expect([batch.length, await bucket.get('k'), requests]).toEqual([2, 3, 8])
+
+    // The first attempt is refused too, but the client cannot know that.
+    const unknown = { name: 'UnavailableError', outcome: 'unknown' }
+    await expect(bucket.set('k', 4, { ifMatch: etag })).rejects.toMatchObject(unknown)
+    await expect(bucket.delete('k', { ifMatch: etag })).rejects.toMatchObject(unknown)
+  },
+)

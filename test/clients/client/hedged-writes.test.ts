@@ -2,6 +2,7 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Bucket, connect } from '../../../src/clients/client/index.ts'
+import { Affinity } from '../../../src/clients/client/routing/affinity.ts'
 import { Backlog } from '../../../src/clients/client/routing/backlog.ts'
 import { clock } from '../../../src/clients/client/time.ts'
 import { type Fence, parseFence } from '../../../src/core/fence.ts'
@@ -120,6 +121,52 @@ test('a write that times out at a member which answers probes is not retried at 
   const { bucket, first, alias, second } = await members((isFirst) => (isFirst ? 'hang' : DONE))
   await bucket.set('k', 1, { timeout: '3s' })
   expect([first, alias, second].map((node) => writesAt(node).length)).toEqual([1, 0, 1])
+})
+
+describe('a call that has no fence', () => {
+  const settingsOf = (conflict: string): object => ({ n: 3, r: 2, w: 2, conflict })
+  const FALSE_CONDITION = problem(412, 'precondition-failed')
+  const UNKNOWN = { name: 'UnavailableError', code: 'unavailable', outcome: 'unknown' }
+  // A large value goes to the first primary replica.
+  const claim = (bucket: Bucket<unknown>): Promise<unknown> => bucket.set('k', LARGE, { ifNoneMatch: '*' })
+
+  test.for<[string, string, (bucket: Bucket<unknown>) => Promise<unknown>]>([
+    ['a conditional set', 'lww', claim],
+    ['an increment', 'counter', (bucket) => bucket.increment('k')],
+  ])('%s leaves a node after a second of silence, bound to its generation', async ([, conflict, write]) => {
+    const done = success(200, 'c', { value: 1 })
+    const { bucket, first, second, freeze } = await members(() => done, {}, settingsOf(conflict))
+    freeze()
+    const sentAt = performance.now()
+    await write(bucket)
+    const [attempt, retry] = [writesAt(first)[0]!, writesAt(second)[0]!]
+    expect(attempt.headers['idempotency-key']).toMatch(/^"~quorate\./)
+    expect(retry.headers['idempotency-key']).toBe(attempt.headers['idempotency-key'])
+    expect([generationOf(attempt), ageOf(attempt)]).toEqual(['4', 0])
+    expect(ageOf(retry)).toBeGreaterThanOrEqual(1000)
+    expect(retry.at - sentAt).toBeGreaterThanOrEqual(1000)
+    expect(retry.at).toBeLessThan(Number(attempt.headers['quorate-deadline']) - clock.originMs)
+  })
+
+  test('a false condition after an abandoned attempt ends as unknown, while that attempt is still open', async () => {
+    const { bucket, freeze } = await members((isFirst) => (isFirst ? STORED : FALSE_CONDITION), {}, settingsOf('lww'))
+    freeze()
+    const sentAt = performance.now()
+    await expect(claim(bucket)).rejects.toMatchObject(UNKNOWN)
+    expect(performance.now() - sentAt).toBeLessThan(5000)
+  })
+
+  test('conditional writes of a contended key go to its first primary replica', async () => {
+    const { bucket, first } = await members(() => FALSE_CONDITION, {}, settingsOf('lww'))
+    const lose = (): Promise<unknown> => bucket.delete('k', { ifMatch: 'old' }).catch(() => null)
+    await lose()
+    first.received.length = 0
+    // The second member would otherwise be ranked first.
+    using _ranks = vi.spyOn(Affinity.prototype, 'choose').mockImplementation((all) => all.at(-1) ?? null)
+    await lose()
+    await bucket.delete('other', { ifMatch: 'old' }).catch(() => null)
+    expect(writesAt(first).map(({ path }) => path)).toEqual(['/v1/kv/b/k'])
+  })
 })
 
 describe('a plain write', () => {

@@ -76,3 +76,20 @@ test('a delete keeps its generation and idempotency key while its bucket is not 
   expect(await response.json()).toMatchObject({ code: 'hedge-refused', outcome: 'not-applied', generation: 0 })
   expect(node.asked[0]).toMatchObject({ idempotencyKey: 'mine' })
 })
+
+test('getOrCompute leaves a frozen node, and releases the lease that its first request gets later', async () => {
+  const { db, other, proxy } = await clientsOf(await startNode({ clock: new SystemClock() }))
+  const pages = await db.cache<string>('pages')
+  const thaw = proxy.freeze()
+  const keys: string[] = []
+  const failure = new Error('the service is down')
+  do {
+    keys.push(`page-${keys.length}`)
+    const computing = pages.getOrCompute(keys.at(-1)!, () => Promise.reject(failure), { lease: '60s' })
+    await expect(computing).rejects.toBe(failure)
+  } while (!/page-\d/.test(proxy.recording()))
+  await thaw()
+  const startedAt = performance.now()
+  for (const key of keys) expect(await other.bucket('pages').getOrCompute(key, () => 'page')).toBe('page')
+  expect(performance.now() - startedAt).toBeLessThan(30_000)
+})

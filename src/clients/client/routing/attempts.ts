@@ -8,8 +8,8 @@
 // out for the Node client, and `simulator/retries/client.ts` for a simulated one. `now` is monotonic time.
 //
 // Invariants: `outcome` is `not-applied` only if no attempt can have been applied. A write that fails in doubt ends only
-// after its abandoned attempt has, so that no later write of its key overtakes that attempt. The exception is a write
-// whose key has changed meanwhile, because its condition or lease then stands in that attempt's way.
+// after its abandoned attempt has, so that no later write of its key overtakes that attempt. Only a write that finds its
+// key changed ends at once. Its condition or lease still binds the abandoned attempt, whose node may stay frozen for long.
 
 import type { Outcome } from '../errors/errors.ts'
 import type { FencedWrite } from './fences.ts'

@@ -176,14 +176,15 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     getResponse,
   )
   const put = handler(parsePut, (parsed) => service.call('put', parsed), putResponse)
-  // Buckets that are not atomic ignore the Idempotency-Key of a DELETE, even a malformed one.
+  // Buckets that are not atomic ignore the Idempotency-Key of a DELETE, even a malformed one, unless the Node client made it.
   const isAtomic = ({ params, raw }: HttpKeyRequest): boolean =>
     service.checkReady(arrivedBeforeDrain(raw)) === null && node.getBucket(params.bucket).settings.conflict === 'atomic'
   const parseDelete = (request: HttpKeyRequest): DeleteRequest => {
     const { headers } = request.raw
     // The bucket may become atomic before the delete starts, so a delete that may be hedged always keeps its options.
     const mayBeHedged = 'quorate-hedge-generation' in headers || 'quorate-fence' in headers
-    const isRetriable = mayBeHedged || (headers['idempotency-key'] !== undefined && isAtomic(request))
+    const key = headers['idempotency-key']?.toString()
+    const isRetriable = mayBeHedged || (key !== undefined && (key.startsWith('"~quorate.') || isAtomic(request)))
     const parsed = isRetriable ? parseRetriable(request) : parseWrite(request)
     checkDeleteQuery(request)
     requireEmptyBody(request.body)
