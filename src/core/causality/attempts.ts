@@ -5,7 +5,7 @@
 // Invariants: token tombstones are sorted by id, then dot. Forgetting a token tombstone may keep a duplicate attempt
 // alive, but never removes a version that should survive.
 
-import { BRIEF_WINDOW_MS, isBriefToken, isCancelled } from './conditional-tokens.ts'
+import { BRIEF_WINDOW_MS, isBriefToken, isCancellation, isCancelled } from './conditional-tokens.ts'
 import { compareDots, type Dot, sameDot } from './dot.ts'
 import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
 import { type AttemptToken, isLive, type IdempotencyToken, type Version } from './version.ts'
@@ -230,7 +230,8 @@ export function latestTombstones(tokenTombstones: readonly TokenTombstone[], max
 /** The start of the idempotency window that ends when this token tombstone may be forgotten. */
 export function windowStartOf(tombstone: TokenTombstone): HybridTime {
   const { timestamp } = tombstone
-  return isBriefToken(tombstone) ? timestamp + hybridFromMs(BRIEF_WINDOW_MS) - WINDOW : timestamp
+  const isBrief = isBriefToken(tombstone) || isCancellation(tombstone)
+  return isBrief ? timestamp + hybridFromMs(BRIEF_WINDOW_MS) - WINDOW : timestamp
 }
 
 /** The token tombstones that are still needed in the idempotency window that begins at `since`. */

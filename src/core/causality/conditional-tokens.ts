@@ -13,7 +13,7 @@ import type { IdempotencyToken } from './version.ts'
 const BRIEF_FINGERPRINT = 'fffffffe'
 const CANCELLATION_FINGERPRINT = 'fffffffd'
 
-/** How long a key keeps the token tombstone of a brief token. */
+/** How long a key keeps the token tombstone of a brief token. A cancellation also waits until all replicas have it. */
 export const BRIEF_WINDOW_MS: number = 5 * 60 * 1000
 
 export function briefTokenOf(id: string): IdempotencyToken {
@@ -24,6 +24,10 @@ export function isBriefToken(token: IdempotencyToken | null): boolean {
   return token?.fingerprint === BRIEF_FINGERPRINT
 }
 
+export function isCancellation({ fingerprint }: IdempotencyToken): boolean {
+  return fingerprint === CANCELLATION_FINGERPRINT
+}
+
 /** The token that cancels the version with this token id and timestamp. Another try of its write has another timestamp. */
 export function cancellationOf(id: string, timestamp: HybridTime): IdempotencyToken {
   return { id: hexOf(hashOfFields(['cancel', id, String(timestamp)])), fingerprint: CANCELLATION_FINGERPRINT }
@@ -31,7 +35,5 @@ export function cancellationOf(id: string, timestamp: HybridTime): IdempotencyTo
 
 /** Whether one of the token tombstones cancels the version with this token id and timestamp. */
 export function isCancelled(id: string, timestamp: HybridTime, tokenTombstones: readonly IdempotencyToken[]): boolean {
-  return tokenTombstones.some(
-    (dead) => dead.fingerprint === CANCELLATION_FINGERPRINT && dead.id === cancellationOf(id, timestamp).id,
-  )
+  return tokenTombstones.some((dead) => isCancellation(dead) && dead.id === cancellationOf(id, timestamp).id)
 }

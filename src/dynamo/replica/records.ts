@@ -4,10 +4,11 @@
 // Invariant: a record and its partition clock change in a single WAL entry, and the Merkle tree changes with them.
 
 import { Split } from '../../core/bytes.ts'
-import { IDEMPOTENCY_WINDOW_MS, tombstonesSince } from '../../core/causality/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS, type TokenTombstone, windowStartOf } from '../../core/causality/attempts.ts'
+import { BRIEF_WINDOW_MS, isBriefToken, isCancellation } from '../../core/causality/conditional-tokens.ts'
 import type { Dot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
-import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
+import { hybridFromMs, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import {
   EMPTY_RECORD,
   type KeyRecord,
@@ -18,6 +19,7 @@ import {
 import { splitRecord } from '../../core/causality/record-encoding.ts'
 import { peekExpiry } from '../../core/causality/record-peeking.ts'
 import { type Conflict, holds, type KeyState } from '../../core/causality/key-state.ts'
+import type { Version } from '../../core/causality/version.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
@@ -27,12 +29,14 @@ import type { Lsn, Storage } from '../storage/storage.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
 import type { Evictor } from './eviction/evictor.ts'
 import type { PartitionIndexes } from './partition-index.ts'
+import type { StoredAttempts } from './stored-attempts.ts'
 import { NO_VERSIONS } from './write-limits.ts'
 
 export interface RecordsDeps {
   readonly storage: Storage
   readonly indexes: PartitionIndexes
   readonly evictor: Evictor
+  readonly attempts: StoredAttempts
   readonly nowMs: () => number
 }
 
@@ -56,9 +60,20 @@ export class Records {
     const { storage, evictor } = this.#deps
     const cache = evictor.of(name.bucket)
     evictor.makeRoom(cache, name.key, keyState)
+    if (intent === 'client') return cache
     // Another node's copy of a version may replace a value that is damaged here.
-    if (intent !== 'client') storage.values?.restore(name, keyState.versions)
+    storage.values?.restore(name, keyState.versions)
+    this.noteCopies(keyState.versions)
     return cache
+  }
+
+  /** Call for versions that repair brings. It also spreads conditional writes that have not passed. */
+  noteCopies(versions: readonly Version[]): void {
+    const { attempts, nowMs } = this.#deps
+    for (const version of versions) {
+      const isRecent = isBriefToken(version.token) && msFromHybrid(version.timestamp) > nowMs() - BRIEF_WINDOW_MS
+      if (isRecent) attempts.note(version, false)
+    }
   }
 
   /** Computes the merge by the bucket's rule, and does not store it. `peerClock` is given in a full sync. */
@@ -71,20 +86,24 @@ export class Records {
     cache: CacheBucket | undefined,
     peerClock?: DotSet,
   ): Merged {
-    const arriving = this.withoutOldTokens(keyState)
+    const arriving = this.withoutOldTokens(keyState, partitionClock)
     if (cache === undefined) return mergeIntoRecord(before, partitionClock, arriving, conflict, peerClock)
     return cache.merge(partition, before, arriving, peerClock)
   }
 
   /**
    * Drops expired token tombstones. Replicas forget them at different moments and would otherwise pass them back and
-   * forth forever.
+   * forth forever. A cancellation counts at any age if it is new here, because this replica may hold what it cancels.
    */
-  withoutOldTokens(keyState: KeyState): KeyState {
+  withoutOldTokens(keyState: KeyState, partitionClock: DotSet): KeyState {
     if (keyState.tokenTombstones.length === 0) return keyState
     const windowStart = hybridFromMs(this.#deps.nowMs() - IDEMPOTENCY_WINDOW_MS)
-    const tokenTombstones = tombstonesSince(keyState.tokenTombstones, windowStart)
-    return tokenTombstones === keyState.tokenTombstones ? keyState : { ...keyState, tokenTombstones }
+    const isNeeded = (dead: TokenTombstone): boolean =>
+      windowStartOf(dead) >= windowStart || (isCancellation(dead) && !partitionClock.has(dead.dot))
+    const { tokenTombstones } = keyState
+    return tokenTombstones.every(isNeeded)
+      ? keyState
+      : { ...keyState, tokenTombstones: tokenTombstones.filter(isNeeded) }
   }
 
   /** Stores the result of a merge. */

@@ -166,10 +166,8 @@ export class ReplicaService {
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(requester),
       momentOfBatch,
     })
-    if (result instanceof Promise || result.type === 'written') {
-      if (turn !== undefined) this.turns.noteStored(name, requester, turn, keyState.versions)
-      else if (intent !== 'client') this.turns.noteRepaired(name, keyState)
-    }
+    if (turn !== undefined && (result instanceof Promise || result.type === 'written'))
+      this.turns.noteStored(name, requester, turn, keyState.versions)
     if (this.#deps.mayMissRollover?.() && keyState.versions.length > 0)
       return result instanceof Promise ? result.then(asNotStrict) : asNotStrict(result)
     if (this.isResyncing(name.partition, settings))

@@ -87,7 +87,7 @@ export class ReplicaSync {
    * nothing, if this replica knows the key or one of its dots, if the bucket evicts, or if the record does not fit.
    */
   storeIfNew({ partition, bucket, key }: KeyName, record: KeyRecord, bytes: Buffer): boolean {
-    const { storage, indexes, evictor } = this.#parts
+    const { storage, indexes, evictor, records } = this.#parts
     const partitionClock = storage.clockOf(partition)
     const dots = record.versions.map(({ dot }) => dot)
     if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => partitionClock.has(dot))) return false
@@ -95,6 +95,7 @@ export class ReplicaSync {
     evictor.makeRoom(undefined, key, record)
     if (!storage.space.hasMemoryForRepair()) return false
     this.#countIfRepair(undefined, record)
+    records.noteCopies(record.versions)
     storage.putRecord(partition, bucket, key, bytes, dots)
     const position = { bucket, key, hash: keyHash(bucket, key) }
     indexes.update(partition, position, EMPTY_RECORD, record, peekExpiry(bytes, 0))
@@ -169,8 +170,8 @@ export class ReplicaSync {
    * are dropped here too. Does nothing if the peer has versions that this replica has not received yet.
    */
   #learnTokenTombstones(name: KeyName, keyState: KeyState, conflict: Conflict): boolean {
-    const { tokenTombstones } = this.#parts.records.withoutOldTokens(keyState)
     const partitionClock = this.#parts.storage.clockOf(name.partition)
+    const { tokenTombstones } = this.#parts.records.withoutOldTokens(keyState, partitionClock)
     if (tokenTombstones.length === 0 || !keyState.versions.every(({ dot }) => partitionClock.has(dot))) return false
     const stub = { versions: NO_VERSIONS, seen: keyState.seen, tokenTombstones }
     return isChangedBy(this.merge(name, stub, undefined, conflict)) === true

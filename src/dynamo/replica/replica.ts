@@ -133,14 +133,16 @@ export class Replica {
     }
     const purgeHorizon = new PurgeHorizon(storage)
     const evictor = new Evictor({ ...deps, partitions: indexes.partitions, nowMs })
-    const records = new Records({ storage, indexes, evictor, nowMs })
-    const parts = { ...deps, records, evictor, purgeHorizon, nowMs, onClientWrite }
+    const turns = new Turns(clock, limits.clockBoundMs)
+    const { attempts } = turns
+    const records = new Records({ storage, indexes, evictor, attempts, nowMs })
+    const parts = { ...deps, records, evictor, attempts, purgeHorizon, nowMs, onClientWrite }
     this.formats = formats
     this.checks = new WriteChecks(parts)
     this.sync = new ReplicaSync(parts)
     this.maintenance = new Maintenance(parts)
     this.waits = new SyncWaits(storage, clock)
-    this.turns = new Turns(clock, limits.clockBoundMs)
+    this.turns = turns
     this.evictor = evictor
     this.#storage = storage
     this.#records = records

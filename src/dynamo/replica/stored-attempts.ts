@@ -3,6 +3,7 @@
 //
 // Invariant: unless `mayHaveForgotten` says so, the memory has every attempt that was noted in the time in question.
 
+import { BRIEF_WINDOW_MS } from '../../core/causality/conditional-tokens.ts'
 import type { Dot } from '../../core/causality/dot.ts'
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import type { Version } from '../../core/causality/version.ts'
@@ -57,6 +58,6 @@ export class StoredAttempts {
 
   /** Whether an attempt of the last `ageMs` may be missing. */
   mayHaveForgotten(ageMs: number): boolean {
-    return this.#clock.monotonic() - ageMs < this.#completeSince
+    return ageMs >= BRIEF_WINDOW_MS || this.#clock.monotonic() - ageMs < this.#completeSince
   }
 }

@@ -9,14 +9,19 @@
 // though, and that write must lose. So the next turns of the key need a greater timestamp, which settles it in an `lww`
 // bucket. In a `siblings` bucket, their writers are told of the lapse (`coordinator/write/cancellations.ts`).
 
-import { isBriefToken, isCancelled } from '../../core/causality/conditional-tokens.ts'
 import { formatDot } from '../../core/causality/dot.ts'
 import { hybridFromMs, type HybridTime } from '../../core/causality/hybrid-clock.ts'
-import type { KeyState } from '../../core/causality/key-state.ts'
 import { greatestTimestamp, type Version } from '../../core/causality/version.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { LapsedClaim, TurnClaim, TurnNotes, TurnRequest } from '../../support/protocol/turn-messages.ts'
+import {
+  type LapsedClaim,
+  NO_HOLD,
+  PASSED,
+  type TurnClaim,
+  type TurnNotes,
+  type TurnRequest,
+} from '../../support/protocol/turn-messages.ts'
 import { StoredAttempts } from './stored-attempts.ts'
 
 type Name = Pick<KeyName, 'bucket' | 'key'>
@@ -42,7 +47,7 @@ interface Waiter {
 interface Lapses {
   /** The timestamp of the last one. */
   readonly timestamp: HybridTime
-  /** The claims that no write has cancelled yet, oldest first. */
+  /** Their claims, oldest first, until a writer that was told of them has stored its write here. */
   claims: readonly LapsedClaim[]
 }
 
@@ -72,7 +77,7 @@ export class Turns {
 
   /** Whether the member may read now: it has the turn, or wants none. */
   tryTake(name: Name, member: string, { timestamp, holdMs, claim }: TurnRequest): boolean {
-    if (holdMs === 0) return true
+    if (holdMs === NO_HOLD) return true
     const id = idOf(name)
     const now = this.#clock.monotonic()
     this.#lapseUnwanted(now)
@@ -149,16 +154,10 @@ export class Turns {
    */
   noteStored(name: Name, member: string, timestamp: HybridTime, versions: readonly Version[]): void {
     for (const version of versions) this.attempts.note(version, true)
+    const lapses = this.#lapsesOf(name)
+    if (lapses !== undefined && timestamp !== PASSED) lapses.claims = NO_CLAIMS
     this.end(name, member, timestamp)
     this.#lapseIfOverdue(idOf(name), this.#clock.monotonic())
-  }
-
-  /** Call when a repair was merged. It may spread an attempt that has not passed, or cancel one. */
-  noteRepaired(name: Name, { versions, tokenTombstones }: KeyState): void {
-    for (const version of versions) if (isBriefToken(version.token)) this.attempts.note(version, false)
-    const lapses = this.#lapsesOf(name)
-    if (lapses === undefined) return
-    lapses.claims = lapses.claims.filter(({ token, timestamp }) => !isCancelled(token, timestamp, tokenTombstones))
   }
 
   #lapsesOf(name: Name): Lapses | undefined {

@@ -142,7 +142,7 @@ export const OPTIONS = {
   retryAge: option(
     KEY_OPTIONS.retryAgeMs,
     duration(0, TTL_SECONDS_MAX * 1000, 'milliseconds', '2s'),
-    'On a retry with an Idempotency-Key in an atomic or counter bucket: the time since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
+    'On a retry with an Idempotency-Key in an atomic or counter bucket, or of the Node client’s conditional write: the time since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
   ),
   hedgeGeneration: option(
     KEY_OPTIONS.hedgeGeneration,

@@ -27,11 +27,14 @@ const TURN_CLAIM = tuple({
 })
 export type TurnClaim = ValueOf<typeof TURN_CLAIM>
 
+/** The `holdMs` of a read that takes no turn, and only wants the notes for its claim. */
+export const NO_HOLD = 0
+
 /** Part of a read that takes the key's turn. */
 export interface TurnRequest {
   /** Names the turn among those of its coordinator. The write's timestamp is at least this. */
   readonly timestamp: number
-  /** How long other writers must leave the turn to this one. With 0, the read takes no turn and only gets the notes. */
+  /** How long other writers must leave the turn to this one, or `NO_HOLD`. */
   readonly holdMs: number
   /** How long to wait if another writer has the turn. */
   readonly waitMs: number

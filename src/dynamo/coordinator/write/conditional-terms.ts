@@ -16,7 +16,7 @@ import type { KeyPlan } from '../plan.ts'
 import { replacedBy } from './cancellations.ts'
 import { tokenIdOf, writeNumberIn } from './idempotency.ts'
 import { heldSince } from './paused-writes.ts'
-import { lastingTokenOf, type WriteOptions } from './put-base.ts'
+import { lastingTokenOf, namesEtags, type WriteOptions } from './put-base.ts'
 import type { TurnDeps, TurnTerms } from './turn.ts'
 
 export type ConditionalOptions = WriteOptions & { readonly precondition: Precondition }
@@ -33,13 +33,14 @@ export function tokenOf(
   { featureLevels, random }: TurnDeps,
   plan: KeyPlan,
   options: WriteOptions,
+  isExact: boolean,
 ): IdempotencyToken | null {
   const { bucket, key, idempotencyKey, fence } = options
   if (featureLevels.allSupport('turnClaims')) {
     if (idempotencyKey !== undefined && writeNumberIn(idempotencyKey))
       return briefTokenOf(tokenIdOf(bucket, key, idempotencyKey))
     // Only a version with a token can be cancelled.
-    if (idempotencyKey === undefined && fence === undefined && hasSiblings(plan))
+    if (isExact && idempotencyKey === undefined && fence === undefined && hasSiblings(plan))
       return briefTokenOf(hexOf({ hi: random.next() * 2 ** 32, lo: random.next() * 2 ** 32 }))
   }
   return 'content' in options ? lastingTokenOf(plan, options) : null
@@ -50,7 +51,7 @@ export function mustRuleOutEarlierAttempt(
   { precondition, retryAgeMs }: ConditionalOptions,
   token: IdempotencyToken | null,
 ): boolean {
-  return retryAgeMs !== undefined && isBriefToken(token) && (precondition.type === 'none' || precondition.etags === '*')
+  return retryAgeMs !== undefined && isBriefToken(token) && !namesEtags(precondition)
 }
 
 export function termsOf(

@@ -14,6 +14,7 @@ import type { Eventually } from '../../../core/receiver.ts'
 import { idOf } from '../../../core/ring/partition.ts'
 import { invariant } from '../../../errors.ts'
 import { sleep } from '../../../support/ports/clock.ts'
+import { NO_HOLD } from '../../../support/protocol/turn-messages.ts'
 import { emptyResult, notStrict } from '../answers.ts'
 import type { DeleteOutcome, Failure, PutOutcome } from '../operations.ts'
 import { type KeyPlan, planAgain } from '../plan.ts'
@@ -56,15 +57,16 @@ export class ConditionalWrites {
 
   async run<T extends Outcome>(write: ConditionalWrite<T>): Promise<T | Failure> {
     const { plan } = write.started
-    const token = tokenOf(this.#deps, plan, write.options)
-    if (!hasMajorityQuorums(plan)) return withoutStrict(await this.#writeWithoutTurn(write, token))
+    const isExact = hasMajorityQuorums(plan)
+    const token = tokenOf(this.#deps, plan, write.options, isExact)
+    if (!isExact) return withoutStrict(await this.#writeWithoutTurn(write, token))
 
     const id = idOf(plan.name)
     let contenders = this.#contenders.get(id)
     if (contenders === undefined) this.#contenders.set(id, (contenders = new Contenders()))
     contenders.count++
     try {
-      const outcome = contenders.count === 1 ? await this.#try(write, token, contenders, null) : null
+      const outcome = contenders.count === 1 ? await this.#try(write, token, contenders, 'at-once') : null
       return outcome ?? (await this.#contend(write, token, contenders))
     } finally {
       if (--contenders.count === 0) this.#contenders.delete(id)
@@ -87,7 +89,7 @@ export class ConditionalWrites {
     for (let needsCheck = true; clock.monotonic() < lastTryAt;) {
       if (needsCheck) {
         const checkedAt = clock.monotonic()
-        const look = new Turn(this.#deps, plan, { ...termsOf(this.#deps, plan, options, token), holdMs: 0 })
+        const look = new Turn(this.#deps, plan, { ...termsOf(this.#deps, plan, options, token), holdMs: NO_HOLD })
         const base = await readBase(this.#deps, started, options, token, this.#expiries, look)
         if ('type' in base) return base
         checkMs = clock.monotonic() - checkedAt
@@ -97,7 +99,7 @@ export class ConditionalWrites {
         needsCheck = !(matchesAnyValue && hasStoredValue)
         continue
       }
-      const outcome = await this.#try(write, token, contenders, checkMs)
+      const outcome = await this.#try(write, token, contenders, { checkMs })
       if (outcome !== null) return outcome
       needsCheck = true
       await sleep(clock, random.next() * RETRY_MS_MAX)
@@ -113,7 +115,7 @@ export class ConditionalWrites {
     write: ConditionalWrite<T>,
     token: IdempotencyToken | null,
     contenders: Contenders,
-    checkMs: number | null,
+    asking: 'at-once' | { readonly checkMs: number },
   ): Promise<T | Failure | null> {
     const deps = this.#deps
     const { started, options } = write
@@ -122,7 +124,7 @@ export class ConditionalWrites {
     let outcome: T | Failure | undefined
     contenders.beginTry()
     try {
-      if (checkMs !== null) await turn.queue(checkMs)
+      if (asking !== 'at-once') await turn.queue(asking.checkMs)
       const base = await readBase(deps, started, options, token, this.#expiries, turn)
       outcome = 'type' in base ? base : await this.#writeInTurn(write, base, inTurn)
       return outcome.type === 'quorum-not-met' && turn.wasRefused && !turn.mayBeStored ? null : outcome

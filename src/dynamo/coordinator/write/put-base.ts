@@ -28,7 +28,7 @@ import { diagnosticsOf, type Explanation } from '../explanation.ts'
 import { isFencedRetry, tokenOfFence } from './fence.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './paused-writes.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
-import type { DeleteOptions, Failure, PutOptions } from '../operations.ts'
+import type { DeleteOptions, Failure, Precondition, PutOptions } from '../operations.ts'
 import { baseReadPlan, byPrimaries, withHalfTimeout, type KeyPlan } from '../plan.ts'
 import { countReachable, linksToWrite } from '../replicas/quorum-reachability.ts'
 import {
@@ -149,7 +149,13 @@ async function findBase(
     const recorded = await expiries.record(plan, found)
     return { type: 'precondition-failed', etag, ...diagnosticsOf(readReceipt(plan, recorded), explanation) }
   }
-  return baseForNewAttempt(started, options, supersedesRead ? contextOf(keyState) : context, idempotencyToken, found)
+  const superseded = supersedesRead ? contextOf(keyState) : context
+  return baseForNewAttempt(started, options, superseded, idempotencyToken, found, turn !== undefined)
+}
+
+/** Whether the condition can never hold again once its write has been applied. */
+export function namesEtags(precondition: Precondition | undefined): boolean {
+  return precondition?.type === 'match' && precondition.etags !== '*'
 }
 
 /**
@@ -188,13 +194,15 @@ function baseForNewAttempt(
   context: CausalContext,
   idempotencyToken: IdempotencyToken | null,
   read: ReadResult | null,
+  hasTurn = false,
 ): PutBase {
   if (idempotencyToken === null)
     return { started, context, attempt: null, token: firstTokenOf(started.plan, options), read }
   const { id, fingerprint } = idempotencyToken
   const replaces = read !== null && shown(read).length > 0
   const isBrief = isBriefToken(idempotencyToken)
-  if (isBrief && options.retryAgeMs === undefined)
+  // Without a turn no replica remembers a first attempt, so only an ETag that it has ended can stop its retry.
+  if (isBrief && options.retryAgeMs === undefined && (hasTurn || namesEtags(options.precondition)))
     return { started, context, attempt: null, token: { id, fingerprint, contextTimestamp: 0, replaces }, read }
   // Only a user's key can have an earlier use. Any other token would be provisional with a context timestamp of 0.
   const isUsersKey = options.idempotencyKey !== undefined && !isBrief

@@ -13,12 +13,12 @@
 
 import { isCancelled } from '../../../core/causality/conditional-tokens.ts'
 import { parseDot } from '../../../core/causality/dot.ts'
-import type { HybridTime } from '../../../core/causality/hybrid-clock.ts'
+import { type HybridTime, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
 import type { AttemptToken, Version } from '../../../core/causality/version.ts'
 import type { FeatureSupport } from '../../../core/feature-levels.ts'
 import { hasMajorityOf } from '../../../core/quorum/level.ts'
 import { race } from '../../../errors.ts'
-import type { LapsedClaim, TurnClaim, TurnNotes } from '../../../support/protocol/turn-messages.ts'
+import { type LapsedClaim, NO_HOLD, type TurnClaim, type TurnNotes } from '../../../support/protocol/turn-messages.ts'
 import type { LocalRead } from '../../replica/replica.ts'
 import { type KeyPlan, planAgain } from '../plan.ts'
 import { type ReadResult, setUpRound, type SetUpRound } from '../read/quorum-read.ts'
@@ -34,7 +34,7 @@ export interface TurnDeps extends TimestampDeps {
 }
 
 export interface TurnTerms {
-  /** How long the writer keeps a turn that another one wants. With 0, it only reads, and takes no turn. */
+  /** How long the writer keeps a turn that another one wants, or `NO_HOLD` if it only checks its condition. */
   readonly holdMs: number
   readonly claim: TurnClaim | undefined
   /** The write's token if it is brief, so that only the replicas' memory may know of an earlier attempt. */
@@ -162,9 +162,12 @@ export class Turn implements BaseTurn {
     return dot ? { dot, timestamp: attempt.timestamp, expiresAtMs: null, token, content: null } : null
   }
 
-  /** The turns that had lapsed at the replicas when they gave this one. */
+  /** The turns that had lapsed at the replicas when they gave this one, if passing proves that those have failed. */
   get lapsedClaims(): readonly LapsedClaim[] {
-    return this.#notes?.flatMap(({ lapsed }) => lapsed) ?? NO_CLAIMS
+    if (this.#notes === null) return NO_CLAIMS
+    // A resyncing replica may have lost a write that has passed.
+    const mayMissWrites = this.#requests.some(({ answer }) => answer?.type === 'answered' && answer.resyncing)
+    return mayMissWrites ? NO_CLAIMS : this.#notes.flatMap(({ lapsed }) => lapsed)
   }
 
   // ── the write ──────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -206,17 +209,29 @@ export class Turn implements BaseTurn {
     return this.isMajority(fits)
   }
 
-  #maySend({ keyState }: ReadResult): boolean {
+  #maySend(read: ReadResult): boolean {
     const { clock, pauses, hedgeMs } = this.#deps
-    const { claim } = this.#terms
     // After a pause, this node's own replica is probably the only one whose turn has not lapsed.
     const hasLapsed = pauses.endedSince(this.#startedAt)
-    const isOvertaken = claim !== undefined && isCancelled(claim.token, this.timestamp, keyState.tokenTombstones)
     // A write that is sent just before its deadline would have an unknown outcome.
     const neededMs = Math.min(2 * hedgeMs, ROUND_TRIPS_LEFT_MIN * this.#lastRequestMs)
-    if (!hasLapsed && !isOvertaken && clock.monotonic() + neededMs <= this.#plan.deadlineAt) return true
+    const hasTime = clock.monotonic() + neededMs <= this.#plan.deadlineAt
+    if (!hasLapsed && hasTime && !this.#needsLaterTimestamp(read)) return true
     this.refuse()
     return false
+  }
+
+  /**
+   * A cancellation names a version by the timestamp of its turn. So a write that could be cancelled tries again if that
+   * has happened already, or if it must follow a version with a later timestamp, which this node's clock has reached by now.
+   */
+  #needsLaterTimestamp(read: ReadResult): boolean {
+    const { claim } = this.#terms
+    if (claim === undefined || claim.replaces === null) return false
+    if (isCancelled(claim.token, this.timestamp, read.keyState.tokenTombstones)) return true
+    const { hybrid, clock } = this.#deps
+    const latest = latestKnown(read)
+    return timestampAfter(latest) > this.timestamp && hybrid.read(clock.now()) >= latest
   }
 
   /** Asks one more replica for its turn, after the read. Resolves with whether the replica then counts. */
@@ -294,7 +309,7 @@ export class Turn implements BaseTurn {
     // The member may have been rolled back since the write began.
     const claim = featureLevels.supports(member, 'turnClaims') ? this.#terms.claim : undefined
     const turn =
-      holdMs > 0 || claim ? { timestamp: this.timestamp, holdMs, waitMs: Math.ceil(waitMs), claim } : undefined
+      holdMs !== NO_HOLD || claim ? { timestamp: this.timestamp, holdMs, waitMs: Math.ceil(waitMs), claim } : undefined
     const request: Request = { member, answer: null, storage: undefined, listeners: [] }
     this.#requests.push(request)
     const askedAt = clock.monotonic()

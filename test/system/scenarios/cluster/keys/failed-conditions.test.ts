@@ -4,6 +4,7 @@
 import { expect, test } from 'vitest'
 import { LEVEL_OF } from '../../../../../src/core/feature-levels.ts'
 import type { PutOptions } from '../../../../../src/dynamo/coordinator/operations.ts'
+import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { configure, Scenario } from '../scenario.ts'
 import { ABSENT, holdWrites, unchanged } from './conditions.ts'
 
@@ -47,6 +48,7 @@ test('a failed create is gone after its coordinator has restarted, although the 
   await s.cluster.time.runFor(600_000)
   await s.restart(s.r0)
   await expectAfterRepair(s, null)
+  await s.until(() => s.cluster.hosts.every((host) => s.records(host) === 0))
 })
 
 test('the failed write stays if it has replaced an acknowledged one that the winner has not seen', async () => {
@@ -87,6 +89,47 @@ test('a write that has passed elsewhere stays, although its turn has lapsed at o
   expect(await s.put(s.r1, 'rival', { precondition: ABSENT })).toMatchObject({ type: 'precondition-failed' })
   await s.restart(s.r0)
   await expectAfterRepair(s, ['first'])
+})
+
+test('the failed write is gone although the value that it replaces came from a clock that is ahead', async () => {
+  const s = await Scenario.begin({ nodes: 5 })
+  s.r2.process!.clock.jump(300)
+  const first = await s.put(s.r2, 'first', { w: 'all' })
+  const precondition = { type: 'match', etags: [first.type === 'stored' ? first.etag! : ''] } as const
+  holdWrites(s.f, [s.r1, s.r2])
+  void s.beginPut(s.f, 'failed', { precondition, timeoutMs: 1000 })
+  await s.cluster.time.runFor(50)
+  expect(await s.shows(s.r0, { r: 1 })).toEqual(['failed'])
+  await s.cutOff(s.f, s.r0)
+  await s.write(s.r1, 'winner', { precondition })
+  await expectAfterRepair(s, ['winner'])
+})
+
+test('in a memory bucket, a write stays that has passed with a replica that then loses it', async () => {
+  const s = await Scenario.begin({ nodes: 3, timings: { hedgeMs: 60 }, bucket: { durability: 'memory' } })
+  const { network, time } = s.cluster
+  const cut = (a: Host, b: Host): void => {
+    network.cut(a.name, b.name)
+    network.cut(b.name, a.name)
+  }
+  await time.runFor(3000)
+  holdWrites(s.r0, [s.r1])
+  const { faults } = s.r0.disk
+  s.r0.disk.faults = { ...faults, walMs: 400 }
+  const writing = s.beginPut(s.r0, 'acknowledged', { precondition: ABSENT })
+  await s.until(() => s.records(s.r0) === 1)
+  cut(s.r1, s.r0)
+  cut(s.r1, s.r2)
+  expect(await time.runToCompletion(writing)).toMatchObject({ type: 'stored', receipt: { guarantee: 'strict' } })
+  await s.kill(s.r0)
+  s.r0.disk.faults = faults
+  network.healAll()
+  cut(s.r2, s.r0)
+  cut(s.r2, s.r1)
+  await s.restartAlone(s.r0)
+  await time.runFor(6000)
+  await s.write(s.r1, 'second', { precondition: ABSENT })
+  await expectAfterRepair(s, ['acknowledged', 'second'])
 })
 
 test('beside a member of the release before, one writer passes and the failed write stays a sibling', async () => {

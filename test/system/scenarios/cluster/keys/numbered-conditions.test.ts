@@ -121,6 +121,26 @@ describe.for(['siblings', 'lww'] as const)('in a bucket of mode %s', (mode) => {
     expect(await s.shows(s.r0, { r: 'all' })).toBeNull()
   })
 
+  test('a create that only anti-entropy has spread does not come back after its delete', async () => {
+    const s = await begin()
+    holdWrites(s.r0, [s.r1, s.r2])
+    void s.beginPut(s.r0, 'once', { ...CREATE, timeoutMs: 300 })
+    await s.until(() => s.records(s.r1) === 1 && s.records(s.r2) === 1)
+    await s.kill(s.r0)
+    await s.delete(s.r1)
+    expect(await s.put(s.r1, 'once', { ...CREATE, ...asRetry(s) })).toMatchObject({ type: 'retry-too-old' })
+    expect(await s.shows(s.r1)).toBeNull()
+  })
+
+  test('with a W of 1, the retry of a create does not bring back a deleted key', async () => {
+    const s = await begin()
+    await s.write(s.r0, 'once', { ...CREATE, w: 1 })
+    await s.cluster.time.runFor(200)
+    await s.delete(s.r1)
+    await s.write(s.r1, 'once', { ...CREATE, w: 1, ...asRetry(s) })
+    expect(await s.shows(s.r0, { r: 'all' })).toBeNull()
+  })
+
   test.for(['an ETag', 'any value'])('the retry of a delete of %s succeeds, and spares a later value', async (kind) => {
     const s = await begin()
     await s.write(s.r0, 'first')
