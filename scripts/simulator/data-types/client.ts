@@ -9,6 +9,7 @@ import type {
   KeyOptions,
   PutOptions,
   Receipt,
+  UpdateOptions,
 } from '../../../src/dynamo/coordinator/operations.ts'
 import { numberedKeyOf } from '../../../src/dynamo/coordinator/write/idempotency.ts'
 import { hashOfFields, hexOf } from '../../../src/core/hash64.ts'
@@ -81,6 +82,28 @@ export class DataTypeClient {
     else await this.#add(key)
   }
 
+  /** Gives a new set or map an expiry, and removes it while other changes inherit it. Nobody else may use the key. */
+  async renew(key: TypedKey): Promise<void> {
+    const { time } = this.#world.cluster
+    const add = async (name: string, expiry: Expiry): Promise<Addition> => {
+      const id = key.additions.length
+      const addition: Addition = { name, id, start: time.now, fate: 'unknown', endsExpiry: expiry.ttlMs === null }
+      key.additions.push(addition)
+      const outcome = await this.#send<Written>(key, null, (coordinator, options) =>
+        coordinator.update({ ...options, ...expiry, ...changeOf(key, addition) }),
+      )
+      this.#note(key, `add ${name} ${id}`, outcome)
+      if (outcome !== null && fateOf(outcome) === 'acknowledged' && this.#isSafe(outcome.receipt))
+        addition.fate = 'safe'
+      return addition
+    }
+    if ((await add('first', { expiresAtMs: (this.#stepAt(1) + 2) * EXPIRY_STEP_MS })).fate !== 'safe') return
+    // The renewal is then the later write on every clock.
+    await wait(time, expirySlackMs(this.#world))
+    await Promise.all([add('renewal', { ttlMs: null }), add('concurrent', {})])
+    await add('last', {})
+  }
+
   /** Resolves once all copies of this client's writes have been delivered. */
   async finish(): Promise<void> {
     await Promise.all(this.#copies)
@@ -135,8 +158,7 @@ export class DataTypeClient {
               ...options,
               ...retry,
               ...expiry,
-              remove: [],
-              ...(bucket === 'set' ? { add: [name] } : { set: [[name, `${id}`]] }),
+              ...changeOf(key, addition),
             }),
       )
     const hasCopy = retry !== null && random.chance(bucket === 'counter' ? 0.5 : 0.15)
@@ -251,6 +273,10 @@ export class DataTypeClient {
     if (host) checkForwardedAvailability(this.#world, host, { ...options, idempotencyKey }, sentAt, outcome)
     return outcome
   }
+}
+
+function changeOf({ bucket }: TypedKey, { name, id }: Addition): Pick<UpdateOptions, 'add' | 'set' | 'remove'> {
+  return bucket === 'set' ? { add: [name], remove: [] } : { set: [[name, `${id}`]], remove: [] }
 }
 
 function fateOf(outcome: Written | null): 'acknowledged' | 'unknown' | 'not-applied' {

@@ -29,6 +29,7 @@ const ADDITIONS_AT_FIRST = 16
 
 export async function runDataTypeSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {
   const keys: TypedKey[] = []
+  const renewed: TypedKey[] = []
   let operationCount = 0
 
   const keyOf = (bucket: TypedKey['bucket']): TypedKey => {
@@ -53,7 +54,12 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
       }
       await client.finish()
     })
-    await time.runToCompletion(Promise.all([...clients, faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+    const renewals = (['set', 'map'] as const).map((bucket) => {
+      const key = { bucket, key: `renewed-${number}`, additions: [], removals: [], expires: true, isClosed: true }
+      renewed.push({ ...key, completed: new Set(), strict: new Set() })
+      return new DataTypeClient(world, `renewer-${number}-${bucket}`).renew(renewed.at(-1) as TypedKey)
+    })
+    await time.runToCompletion(Promise.all([...clients, ...renewals, faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
   }
 
   const work = async (stage: Stage): Promise<void> => {
@@ -68,7 +74,7 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
   const afterwards = async ({ world }: Stage): Promise<void> => {
     // No value may expire between the reads of one key.
     await world.cluster.time.runFor(3 * EXPIRY_STEP_MS)
-    await world.cluster.time.runToCompletion(Promise.all(keys.map((key) => judge(world, key))))
+    await world.cluster.time.runToCompletion(Promise.all([...keys, ...renewed].map((key) => judge(world, key))))
     await checkHeldUpWrites(world, 'G20', DATA_TYPES)
   }
 

@@ -1,7 +1,7 @@
 // The coordinator's operations in counter, set and map buckets. A read shows the joined versions as one JSON value, so
 // listings, batches and caches need not know these types.
 
-import { idOf } from '../../core/ring/partition.ts'
+import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import { emptyResult, fits } from '../../dynamo/coordinator/answers.ts'
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
 import type {
@@ -22,14 +22,18 @@ import type {
 } from '../../dynamo/coordinator/operations.ts'
 import { type KeyPlan, startPlan } from '../../dynamo/coordinator/plan.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
 import { compareByTimestamp, NO_META, type Version } from '../../core/causality/version.ts'
 import type { Collection } from './model/collection.ts'
 import type { Counter } from './model/counter.ts'
 import { isMarker } from '../../core/causality/expiry.ts'
-import { COUNTERS, deleting, type Kind, MAPS, SETS, updating } from './edits.ts'
+import { deciderOf } from './model/key-expiry.ts'
+import { COUNTERS, deleting, joining, type Kind, MAPS, SETS, updating } from './edits.ts'
 import { type IncrementDeps, Increments } from './increments.ts'
 import { KeyWriter } from './key-writer.ts'
 import { withinReach } from './quorums.ts'
+
+const JOIN_TIMEOUT_MS = 2000
 
 export class DataTypeCoordinator {
   readonly increments: Increments
@@ -83,6 +87,7 @@ export class DataTypeCoordinator {
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
     if (plan.settings.conflict !== 'counter') return this.#refuse('increment-unsupported', options)
+    if (options.precondition) return this.#refuse('condition-unsupported', options)
     return await this.increments.increment(plan, options)
   }
 
@@ -94,6 +99,7 @@ export class DataTypeCoordinator {
     const isSet = conflict === 'set' && options.set === undefined
     const isMap = conflict === 'map' && options.add === undefined
     if (!isSet && !isMap) return this.#refuse('update-unsupported', options)
+    if (options.precondition) return this.#refuse('condition-unsupported', options)
     const writer = isSet ? this.#sets : this.#maps
     const edited = await writer.submit(plan, options, updating(options))
     if (edited.type !== 'edited') return edited
@@ -108,6 +114,10 @@ export class DataTypeCoordinator {
     }
   }
 
+  /**
+   * Writes take no turns here, so a condition cannot keep another writer out. A DELETE can still take `If-Match`: it removes
+   * only the state that has matched, and whatever a concurrent write adds survives it.
+   */
   async delete(options: DeleteOptions): Promise<DeleteOutcome> {
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
@@ -127,14 +137,24 @@ export class DataTypeCoordinator {
     })
   }
 
+  /** Replaces the key's siblings with one version, if it can (`expiry-joins.ts`). */
+  async join({ bucket, key }: KeyName): Promise<void> {
+    const options = { bucket, key, timeoutMs: JOIN_TIMEOUT_MS }
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan || policyOf(plan.settings).servedBy !== 'data-types') return
+    await this.#withWriter<Promise<unknown>>(plan, (writer) => writer.submit(plan, options, joining()))
+  }
+
   #withWriter<Result>({ settings: { conflict } }: KeyPlan, use: <State>(writer: KeyWriter<State>) => Result): Result {
     if (conflict === 'counter') return use(this.#counters)
     return use(conflict === 'set' ? this.#sets : this.#maps)
   }
 
-  #refuse(type: `${'put' | 'touch' | 'increment' | 'update'}-unsupported`, options: KeyOptions): Failure {
+  #refuse(type: `${'put' | 'touch' | 'increment' | 'update' | 'condition'}-unsupported`, options: KeyOptions): Failure {
     const plan = startPlan(this.#deps, options)
-    return 'type' in plan ? plan : { type, conflict: plan.settings.conflict, ...emptyResult(plan, plan.w) }
+    if ('type' in plan) return plan
+    const conflict: string = plan.settings.conflict
+    return { type, conflict, ...emptyResult(plan, plan.w) }
   }
 }
 
@@ -142,7 +162,8 @@ export class DataTypeCoordinator {
 export function shownVersion<State>(kind: Kind<State>, state: State, live: readonly Version[]): Version {
   const newest = live.reduce((a, b) => (compareByTimestamp(b, a) > 0 ? b : a))
   const contentType = `application/json; quorate-type=${kind.name}`
-  return { ...newest, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }
+  const { expiresAtMs } = deciderOf(live) ?? newest
+  return { ...newest, expiresAtMs, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }
 }
 
 const BODY_START = Buffer.from('{"value":')

@@ -208,6 +208,19 @@ export function deleting<State>(kind: Kind<State>, { context, precondition }: De
   }
 }
 
+/** Changes nothing, so that its write only replaces the key's siblings with their join. */
+export function joining<State>(): Edit<State> {
+  return {
+    needsRead: true,
+    ownsShare: false,
+    needsFloors: false,
+    renewsExpiry: false,
+    removesFrom: () => false,
+    recall: () => null,
+    apply: (state, _write, exists) => ({ state, exists }),
+  }
+}
+
 /** The actor that must be retired to bring the counter down to `most` shares. Null if it has no more than that. */
 export function actorToRetire({ added: { shares } }: Counter, most: number): Actor | null {
   return shares.at(-most - 1)?.id.actor ?? null

@@ -40,11 +40,12 @@ import { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates, writeKeyState } from '../../core/causality/key-state.ts'
 import { entityTag } from '../../core/causality/key-state-digest.ts'
-import { compareByTimestamp, isLive, type Version } from '../../core/causality/version.ts'
+import { isLive, type Version } from '../../core/causality/version.ts'
 import type { Carrier } from './model/collection.ts'
-import { contentOf, removedAtMsOf } from './model/data-type.ts'
-import { DELETED_AT_MS } from '../../core/causality/expiry.ts'
+import { contentOf, removedAtMsOf, renewedAtMsOf } from './model/data-type.ts'
+import { DELETED_AT_MS, isMarker } from '../../core/causality/expiry.ts'
 import { sparingExpired } from './model/expiry.ts'
+import { deciderOf, withKeyExpiry } from './model/key-expiry.ts'
 import { idOf, type KeyName, type PartitionId } from '../../core/ring/partition.ts'
 import type { Replica } from '../../dynamo/replica/replica.ts'
 import type { Edit, Kind } from './edits.ts'
@@ -92,6 +93,8 @@ interface Draft<State> {
   expiresAtMs: number | null
   /** The time of the latest removal in the key's history, or 0. */
   removedAtMs: number
+  /** The time of the renewal that has set the expiry, or 0. */
+  renewedAtMs: number
   readonly applied: Map<Job<State>, { readonly state: State; readonly existed: boolean }>
 }
 
@@ -208,6 +211,7 @@ export class KeyWriter<State> {
     // There must be no `await` between this `peek` and the allocation of the dot, or another write could take it.
     const { partition } = plan.name
     const carrier = { dot: dotAllocator.peek(partition), timestamp: hybrid.tick(clock.now(), 0, clockBoundMs) }
+    known = { ...known, versions: withKeyExpiry(known.versions, msFromHybrid(carrier.timestamp)) }
     const unexpired = sparingExpired(known, msFromHybrid(carrier.timestamp))
     const doubtsExpiry = unexpired !== null && !this.#deps.isClockConfirmed()
     if (doubtsExpiry) known = unexpired
@@ -262,12 +266,14 @@ export class KeyWriter<State> {
     const areRemovalsLikely = removedAtMs > 0 || followsExpiry
     const hasRemovals = this.kind.hasRemovals(state, areRemovalsLikely)
     const storedRemovedAtMs = hasRemovals ? Math.max(1, removedAtMs) : 0
+    // A member that cannot record its renewals would lose against every recorded one.
+    const renewedAtMs = this.#deps.featureLevels.allSupport('renewalTimes') ? draft.renewedAtMs : 0
     return {
       dot: this.#deps.dotAllocator.next(partition),
       timestamp,
       expiresAtMs: exists ? expiresAtMs : DELETED_AT_MS,
       token: null,
-      content: contentOf(bytes, storedRemovedAtMs),
+      content: contentOf(bytes, storedRemovedAtMs, renewedAtMs),
     }
   }
 
@@ -314,10 +320,14 @@ export class KeyWriter<State> {
     const nowMs = msFromHybrid(carrier.timestamp)
     const live = known.versions.filter((version) => isLive(version, nowMs))
     const ownsShare = jobs.some(({ edit }) => edit.ownsShare)
+    const decider = deciderOf(live)
+    // A key that is created again takes the renewal time of its DELETE, or a write from before that could outrank it.
+    const predecessors = decider ? [decider] : known.versions.filter(isMarker)
     const draft: Draft<State> = {
       state: kind.prepare(this.recent.decode(keyId, known.versions, nowMs), known.seen, carrier, ownsShare),
       exists: live.length > 0,
-      expiresAtMs: live.toSorted(compareByTimestamp).at(-1)?.expiresAtMs ?? null,
+      expiresAtMs: decider?.expiresAtMs ?? null,
+      renewedAtMs: Math.max(0, ...predecessors.map(renewedAtMsOf)),
       removedAtMs: Math.max(0, ...known.versions.map(removedAtMsOf)),
       applied: new Map(),
     }
@@ -359,6 +369,8 @@ export class KeyWriter<State> {
     if (staysAbsent && !this.#deps.mayHaveLost(job.options.bucket, job.options.key))
       return job.end({ type: 'edited', state, existed, version: null, context: null, etag: null, ...diagnostics })
     draft.expiresAtMs = expiresAtMs
+    if (setsExpiry && namesExpiry)
+      draft.renewedAtMs = Math.max(draft.renewedAtMs + 1, Math.floor(msFromHybrid(carrier.timestamp)))
     if (job.edit.removesFrom(state)) draft.removedAtMs = Math.max(draft.removedAtMs, msFromHybrid(carrier.timestamp))
     draft.state = next.state
     draft.exists = next.exists

@@ -88,7 +88,7 @@ async function runUnlessLost(
 /**
  * Returns the keys on whose old values a write depends. Restores, imports and mirrors bring a lost key back with
  * `If-None-Match: *`, or with the context `latest` (`trustsAbsence`). Both must be accepted,
- * so such a put needs no key. Outside atomic buckets, neither does such an increment or update.
+ * so such a put needs no key. Outside atomic buckets, neither does an increment or update with `latest`.
  */
 function keysNeededBy({ isAtomic }: AbsentKeyDeps, { method, options }: AnyCall): readonly string[] {
   switch (method) {
@@ -99,10 +99,8 @@ function keysNeededBy({ isAtomic }: AbsentKeyDeps, { method, options }: AnyCall)
     case 'touch':
       return [options.key]
     case 'increment':
-    case 'update': {
-      const mayBeRestore = options.precondition ? options.precondition.type === 'none' : options.trustsAbsence
-      return mayBeRestore && !isAtomic(options.bucket) ? [] : [options.key]
-    }
+    case 'update':
+      return options.trustsAbsence && !isAtomic(options.bucket) ? [] : [options.key]
     case 'execute': {
       // WATCH and its guard use `strlen` only for the key's revision.
       const first = options.steps.find(({ op }) => op !== 'strlen')

@@ -1,7 +1,8 @@
 // Writes records into one bucket, in concurrent batches, so that writing them again changes nothing.
 //
 // A record is first offered with `If-None-Match: *`, which costs one operation for a new key. If the key exists, it is
-// read and `write-plan.ts` decides. While most keys exist, the read comes first.
+// read and `write-plan.ts` decides. While most keys exist, the read comes first. It always does for counters, sets
+// and maps, which take no such condition.
 //
 // A put with an unknown outcome is repeated after another read, and its condition keeps a late attempt from replacing a
 // newer value. But a read cannot find a write that a dying node left on one replica. Where repeating that write would
@@ -85,6 +86,8 @@ class Job {
   isInDoubt = false
   /** Another client has changed the key since a read, and may do so faster than this writer can follow. */
   isContended = false
+  /** Whether the read of a counter, set or map has found no value. */
+  wasAbsent = false
   created = false
   /** The number of values that the key had after the job's latest put; null before the first. */
   siblings: number | null = null
@@ -221,7 +224,7 @@ export class BucketWriter {
 
   async #carryOut({ member, jobs }: Batch<Job>): Promise<void> {
     const { readLevels, w, dryRun } = this.#options
-    if (!this.#readsFirst && !dryRun)
+    if (!this.#readsFirst && !dryRun && this.#bucket.dataType === null)
       for (const job of jobs) job.puts = this.#putsOf(job, job.values, { onlyIfAbsent: true })
     const { name } = this.#bucket
     let level = 0
@@ -284,10 +287,16 @@ export class BucketWriter {
       plan = { type: 'write', values: job.values, replaces: stored.length > 0 }
     if (plan.type !== 'write')
       return this.#end(job, plan.type === 'kept' ? { type: 'kept' } : { type: 'unchanged', siblings: stored.length })
+    if (dataType !== null) {
+      // `latest` lets the write bring back a key that may have been lost.
+      const base = stored.length === 0 ? { context: 'latest' } : plan.replaces && { context: context ?? 'latest' }
+      job.wasAbsent = stored.length === 0
+      return this.#schedule(job, this.#putsOf(job, plan.values, { ...base }, stored[0]), job.wasAbsent)
+    }
     const isGuarded = !this.#hasIdempotencyKeys && (!job.isContended || this.#policy === 'keep')
-    const onlyIfAbsent = stored.length === 0 && (isGuarded || this.#policy === 'keep' || dataType !== null)
+    const onlyIfAbsent = stored.length === 0 && (isGuarded || this.#policy === 'keep')
     const replacing = plan.replaces && { context: context ?? 'latest', ifMatch: isGuarded ? etag : undefined }
-    this.#schedule(job, this.#putsOf(job, plan.values, { onlyIfAbsent, ...replacing }, stored[0]), stored.length === 0)
+    this.#schedule(job, this.#putsOf(job, plan.values, { onlyIfAbsent, ...replacing }), stored.length === 0)
   }
 
   /** Sets the puts that the job must send. A dry run ends the job instead, so its jobs never have a put to send. */
@@ -316,7 +325,7 @@ export class BucketWriter {
       }
       if (result?.ok) {
         // An increment or update answers 200 also when it creates the key.
-        job.created ||= this.#bucket.dataType ? job.puts?.[0]?.onlyIfAbsent === true : result.status === 201
+        job.created ||= this.#bucket.dataType ? job.wasAbsent : result.status === 201
         job.siblings = result.siblings || 1
         this.#continue(job, job.puts?.slice(1) ?? [])
       } else if (put !== undefined && result?.status === 400 && isDue(put.value)) {

@@ -12,6 +12,8 @@ export interface Addition {
   readonly start: number
   /** `safe`: acknowledged by enough replicas to outlive the faults of this run. */
   fate: 'not-applied' | 'unknown' | 'safe'
+  /** Whether it removes the key's expiry, and no later write names one. */
+  readonly endsExpiry?: boolean
 }
 
 /** One remove or DELETE that may have been applied. */
@@ -27,7 +29,7 @@ export interface Removal {
 export interface Ledger {
   readonly additions: Addition[]
   readonly removals: Removal[]
-  /** Whether writes give the key an expiry. Any addition may then be missing, but a removed one must still not reappear. */
+  /** Whether writes give the key an expiry. An addition may then be missing, but a removed one must still not reappear. */
   readonly expires?: boolean
 }
 
@@ -58,8 +60,9 @@ export function whyWrong(
     const stray = ids?.find((id) => !candidates.some((addition) => addition.id === id))
     if (stray !== undefined) return `addition ${stray} to "${name}" is there, but was refused or removed`
   }
-  if (!judging.isFinal || expires === true) return null
-  for (const { name, id, start, fate } of additions) {
+  if (!judging.isFinal) return null
+  for (const { name, id, start, fate, endsExpiry } of additions) {
+    if (expires === true && endsExpiry !== true) continue
     const mayBeRemoved = removals.some((removal) => (removal.name ?? name) === name && removal.sawUntil >= start)
     const isShown = judging.keepsEach ? shown.get(name)?.includes(id) === true : shown.has(name)
     if (fate === 'safe' && !mayBeRemoved && !isShown)

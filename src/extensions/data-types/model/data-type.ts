@@ -49,13 +49,22 @@ export interface Packed<State> {
 
 /** Clients' metadata names are in lower case, so the value of a PUT cannot be mistaken for a state. */
 const STATE_META_NAME = 'S'
+const RENEWAL_META_NAME = 'R'
 
 /**
  * Wraps an encoded state as the content of a version. `removedAtMs` is the time of the latest removal in the state's
- * history, or 0 if it has no removals.
+ * history, or 0 if it has no removals. `renewedAtMs` is the same for renewals.
  */
-export function contentOf(bytes: Uint8Array, removedAtMs: number): Content {
-  return { contentType: 'application/octet-stream', meta: [[STATE_META_NAME, String(removedAtMs)]], bytes }
+export function contentOf(bytes: Uint8Array, removedAtMs: number, renewedAtMs: number = 0): Content {
+  const meta: [string, string][] = [[STATE_META_NAME, String(removedAtMs)]]
+  if (renewedAtMs > 0) meta.push([RENEWAL_META_NAME, String(renewedAtMs)])
+  return { contentType: 'application/octet-stream', meta, bytes }
+}
+
+/** The time of the latest renewal in the state's history (`key-expiry.ts`), or 0 if none is recorded. */
+export function renewedAtMsOf({ content }: Version): number {
+  const entry = content?.meta[1]
+  return entry?.[0] === RENEWAL_META_NAME ? Number(entry[1]) : 0
 }
 
 /**

@@ -8,7 +8,8 @@ import type { ConflictMode } from '../../../core/causality/merge-policy.ts'
 import { compareByTimestamp, isLive, type Version } from '../../../core/causality/version.ts'
 import { MAP, SET } from './collection.ts'
 import { COUNTER } from './counter.ts'
-import { contentOf, type DataType, removedAtMsOf, stateOf } from './data-type.ts'
+import { contentOf, type DataType, removedAtMsOf, renewedAtMsOf, stateOf } from './data-type.ts'
+import { deciderOf, withKeyExpiry } from './key-expiry.ts'
 
 /** Calls `use` with the mode's data type. Returns null unless the mode is `counter`, `set` or `map`. */
 function withType<Result>(mode: ConflictMode, use: <State>(type: DataType<State>) => Result): Result | null {
@@ -48,17 +49,19 @@ export function sparingExpired(keyState: KeyState, nowMs: number): KeyState | nu
 
 /**
  * Joins all of a key's versions into one, after some that have removals have expired. The result is a deletion marker
- * if no version is live, and otherwise expires with the last of them. Null unless the mode is `counter`, `set` or
+ * if no version is live, and otherwise has the key's expiry. Null unless the mode is `counter`, `set` or
  * `map`.
  */
 export function joinedAfterExpiry(
-  versions: readonly Version[],
+  held: readonly Version[],
   mode: ConflictMode,
   nowMs: number,
 ): Pick<Version, 'content' | 'expiresAtMs'> | null {
+  const versions = withKeyExpiry(held, nowMs)
   const bytes = withType(mode, (type) => type.encode(stateOf(type, versions, nowMs)))
-  const live = versions.filter((version) => isLive(version, nowMs))
-  const lastMs = Math.max(DELETED_AT_MS, ...live.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
+  if (bytes === null) return null
+  const decider = deciderOf(versions.filter((version) => isLive(version, nowMs)))
   const removedAtMs = Math.max(...versions.map(removedAtMsOf))
-  return bytes && { content: contentOf(bytes, removedAtMs), expiresAtMs: lastMs === Infinity ? null : lastMs }
+  if (decider === undefined) return { content: contentOf(bytes, removedAtMs), expiresAtMs: DELETED_AT_MS }
+  return { content: contentOf(bytes, removedAtMs, renewedAtMsOf(decider)), expiresAtMs: decider.expiresAtMs }
 }

@@ -1,6 +1,6 @@
 // Helpers for scenarios in a counter, set or map bucket.
 
-import type { UpdateOptions, UpdateOutcome } from '../../../../../src/dynamo/coordinator/operations.ts'
+import type { DeleteOutcome, UpdateOptions, UpdateOutcome } from '../../../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from '../atomic/atomic-helpers.ts'
 import { KEY, nodeOf, type Scenario } from '../scenario.ts'
@@ -13,6 +13,11 @@ export async function valueOf(scenario: Scenario, through: Host, r?: 'one' | 'al
 export function update(scenario: Scenario, through: Host, options: Partial<UpdateOptions>): Promise<UpdateOutcome> {
   const asked = { bucket: BUCKET, key: KEY, timeoutMs: 4000, remove: [], ...options }
   return scenario.cluster.time.runToCompletion(nodeOf(through).coordinator.update(asked))
+}
+
+export function deleteIfMatch(scenario: Scenario, through: Host, etag: string): Promise<DeleteOutcome> {
+  const asked = { bucket: BUCKET, key: KEY, timeoutMs: 4000, precondition: { type: 'match', etags: [etag] } } as const
+  return scenario.cluster.time.runToCompletion(nodeOf(through).coordinator.delete(asked))
 }
 
 export async function heal(scenario: Scenario): Promise<void> {

@@ -50,10 +50,16 @@ describe.each(['set', 'map', 'counter'] as const)('a removal from a %s', (confli
     return scenario
   }
 
-  test.each(['before', 'after'])('holds if the sides meet %s its version expires', async (when) => {
+  test('takes the key with it if the sides meet before its version expires', async () => {
+    const scenario = await diverged()
+    await heal(scenario)
+    await scenario.cluster.time.runFor(15_000)
+    for (const host of scenario.cluster.hosts) expect(await valueOf(scenario, host, 'one')).toBeUndefined()
+  })
+
+  test('holds if the sides meet after its version has expired', async () => {
     const scenario = await diverged()
     const { cluster } = scenario
-    if (when === 'before') await heal(scenario)
     await cluster.time.runFor(15_000)
     await heal(scenario)
     await cluster.time.runFor(5000)
