@@ -17,7 +17,7 @@ const packr = new Packr({ useRecords: false, moreTypes: true })
 const DEFAULTS: Defaults = {
   request: { principal: ANONYMOUS },
   handedDown: [],
-  expiry: { ttlMs: undefined, expiresAtMs: undefined },
+  expiry: { ttlMs: undefined, expiresAtMs: undefined, keepsTtl: undefined },
   idempotencyKey: undefined,
   isKeyRenamed: false,
   retryAgeMs: undefined,

@@ -46,9 +46,14 @@ export function stepOf(op: Op, fields: Fields, settings: BucketSettings, random:
   const { condition, versions } = conditionOf(fields.precondition) ?? GET
   const takesTtl = expiresAtMs === null && (op === 'put' || op === 'touch' || op === 'increment')
   const ttlMs = takesTtl ? ttlOf(fields, settings, random) : null
-  const step: Step = { op: op === 'check' ? 'strlen' : op, condition, versions, content, ttlMs, expiresAtMs, by }
+  const step: Step = { op: stepOpOf(op, fields), condition, versions, content, ttlMs, expiresAtMs, by }
   const { combines } = fields
   return combines !== undefined && (op === 'put' || op === 'increment') ? { ...step, combines } : step
+}
+
+function stepOpOf(op: Op, { keepsTtl, precondition }: Fields): Step['op'] {
+  if (op === 'check') return 'strlen'
+  return op === 'put' && keepsTtl && precondition?.type !== 'none' ? 'replace' : op
 }
 
 function ttlOf({ ttlMs }: Fields, settings: BucketSettings, random: Random): number | null {

@@ -58,10 +58,17 @@ export function duration(
 }
 
 /** Null: no expiry, whatever the bucket's default. */
-export function orNoExpiry({ wanted, parse, schema, parameterSchema }: OptionType<number>): OptionType<number | null> {
+/** A duration, null for no expiry, or `keep`. */
+export type Ttl = number | null | 'keep'
+
+export function ttl({ wanted, parse, schema, parameterSchema }: OptionType<number>): OptionType<Ttl> {
   return {
-    wanted: `${wanted}, or none for no expiry`,
-    parse: (text) => (text.toLowerCase() === 'none' ? null : parse(text)),
+    wanted: `${wanted}, or none for no expiry, or keep`,
+    parse: (text) => {
+      const lowered = text.toLowerCase()
+      if (lowered === 'none') return null
+      return lowered === 'keep' ? lowered : parse(text)
+    },
     schema,
     parameterSchema,
   }

@@ -30,11 +30,11 @@ import {
   FENCE,
   LEVEL,
   type OptionType,
-  orNoExpiry,
   quotable,
   TEXT,
   TIME,
   token,
+  ttl,
   word,
 } from './option-values.ts'
 import { parameterOf } from './parameters.ts'
@@ -94,8 +94,8 @@ export const OPTIONS = {
   ),
   ttl: option(
     { ...KEY_OPTIONS.ttlMs, isCritical: true },
-    orNoExpiry(duration(1, TTL_SECONDS_MAX * 1000, 'seconds', '500ms, 60s, 5m, 1h or 7d')),
-    'Time until the value expires. Default: the bucket’s.',
+    ttl(duration(1, TTL_SECONDS_MAX * 1000, 'seconds', '500ms, 60s, 5m, 1h or 7d')),
+    'Time until the value expires. Default: the bucket’s. A write with a condition or the context `latest` takes `keep`: a key that has a value then keeps its expiry.',
   ),
   // `openapi/schemas.ts` describes the field, which also takes a number.
   expires: option(

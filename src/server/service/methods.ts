@@ -113,6 +113,11 @@ const NOT_WITH_SNAPSHOT = rejected(
   'a snapshot is listed in the order of the keys’ hashes, so it takes no order, start, end or salvage',
 )
 const NO_TTL = rejected('bad-option', 'a touch needs a TTL: the new time to live, or none to remove the expiry')
+const NOTHING_TO_KEEP = rejected(
+  'bad-option',
+  'a TTL of keep needs a condition such as If-Match, or Quorate-Context: latest, and no lease token; otherwise send the Quorate-Expires that a read has returned',
+)
+const TOUCH_KEEPS = rejected('bad-option', 'a touch changes the expiry, so its TTL cannot be keep')
 
 export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
   get: {
@@ -133,6 +138,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
       const { bucket, key, content } = request
       const options: Mutable<PutOptions> = { bucket, key, timeoutMs: 0, trace: null, content }
       if (request.returnRepresentation === true) options.returnRepresentation = true
+      if (request.keepsTtl === true) options.keepsTtl = true
       return (
         prepare(request, options, deps, 'put') ??
         checkContent(content, deps.limits) ??
@@ -174,6 +180,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
         prepare(request, options, deps, 'touch') ??
         // A touch always applies to the latest value.
         (request.context === 'latest' ? null : prepareContext(request, options, deps)) ??
+        (request.keepsTtl === true ? TOUCH_KEEPS : null) ??
         (ttlMs === undefined && expiresAtMs === undefined ? NO_TTL : checkTtl(ttlMs)) ??
         prepareRetry(request, options) ??
         prepareExpiry(request, options, deps) ??
@@ -438,7 +445,14 @@ function prepareEncoding({ content, contentEncoding }: PutRequest, options: Muta
   return null
 }
 
-function prepareTtl({ ttlMs }: ExpiryFields, options: Mutable<ExpiryFields>): Rejected | null {
+/** Only a write that replaces whatever it finds can keep the expiry that it finds. */
+function prepareTtl(
+  request: DeleteRequest & Pick<PutRequest, 'ttlMs' | 'keepsTtl'>,
+  options: Mutable<ExpiryFields>,
+): Rejected | null {
+  const { ttlMs, keepsTtl, precondition, context, leaseToken } = request
+  const replacesFound = leaseToken === undefined && (precondition !== undefined || context === 'latest')
+  if (keepsTtl === true && !replacesFound) return NOTHING_TO_KEEP
   if (ttlMs !== undefined) options.ttlMs = ttlMs
   return checkTtl(ttlMs)
 }

@@ -134,7 +134,7 @@ export interface RenewRequest extends KeyRequest {
 }
 
 /** `expiresAtMs` must be in the future. */
-type Expiry = HandedDown<PutOptions, 'ttlMs' | 'expiresAtMs'>
+type Expiry = HandedDown<PutOptions, 'ttlMs' | 'expiresAtMs' | 'keepsTtl'>
 
 export interface PutRequest extends DeleteRequest, Expiry {
   readonly content: Content

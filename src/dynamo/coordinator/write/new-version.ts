@@ -13,7 +13,7 @@ import { compareByTimestamp, type Content, type AttemptToken, type Version } fro
 import { holds, type KeyState, writeKeyState } from '../../../core/causality/key-state.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
 import type { PartitionId } from '../../../core/ring/partition.ts'
-import { answerContext, emptyResult, fits, isSmall } from '../answers.ts'
+import { answerContext, emptyResult, fits, isSmall, shown } from '../answers.ts'
 import { invariant } from '../../../errors.ts'
 import { cancelLapsed } from './cancellations.ts'
 import { outsideFence } from './fence.ts'
@@ -199,6 +199,13 @@ export function lifetimeOf(
 ): number | null {
   if (expiresAtMs !== undefined) return expiresAtMs - msFromHybrid(arrivedAt)
   return ttlMs === undefined ? defaultLifetimeMs(settings, random) : ttlMs
+}
+
+/** The expiry of the key, which is that of its longest-lived value. Null if it has no value. */
+export function expiryFoundBy(read: ReadResult): Pick<PutOptions, 'ttlMs' | 'expiresAtMs'> | null {
+  const expiries = shown(read).map(({ expiresAtMs }) => expiresAtMs ?? Infinity)
+  if (expiries.length === 0) return null
+  return expiries.includes(Infinity) ? { ttlMs: null } : { expiresAtMs: Math.max(...expiries) }
 }
 
 /**

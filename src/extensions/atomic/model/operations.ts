@@ -34,6 +34,7 @@ export interface KeyOperation {
   readonly combines?: number | undefined
   readonly ttlMs?: number | null | undefined
   readonly expiresAtMs?: number | undefined
+  readonly keepsTtl?: boolean | undefined
   readonly returnRepresentation?: boolean | undefined
   readonly ignoresContext?: boolean | undefined
 }

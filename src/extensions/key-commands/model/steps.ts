@@ -50,7 +50,7 @@ export interface Step {
   /** For `put`, `append`, `program`, and `replace`, which is a `put` that keeps the expiry. */
   readonly content: Content | null
   /**
-   * The expiry for `put`, `touch`, and an `increment` that creates the key. `ttlMs` counts from the round, and
+   * The expiry for `put`, `touch`, and an `increment` or `replace` that creates the key. `ttlMs` counts from the round, and
    * `expiresAtMs` takes precedence. If both are null, the value does not expire. The conditions `extends` and
    * `shortens` compare this expiry with the value's.
    */
@@ -60,7 +60,7 @@ export interface Step {
   readonly by: bigint | null
   /** If set, the step fails with `wrong-type` when the value is a hash, set or sorted set. */
   readonly needsString?: true | undefined
-  /** For `put` and `increment`: how many of a client's writes the step stands for. Each takes a revision. */
+  /** For `put`, `replace` and `increment`: how many of a client's writes the step stands for. Each takes a revision. */
   readonly combines?: number | undefined
 }
 
@@ -155,7 +155,8 @@ const CHANGES: Readonly<Record<Op, Change>> = {
     const content = { ...(value?.content ?? EMPTY), bytes: Buffer.from(String(sum), 'latin1') }
     return written(content, value === null ? expiryOf(step, at) : value.expiresAtMs, at)
   },
-  replace: (value, step, at) => written(step.content ?? EMPTY, value?.expiresAtMs ?? null, at),
+  replace: (value, step, at) =>
+    written(step.content ?? EMPTY, value === null ? expiryOf(step, at) : value.expiresAtMs, at),
   append: (value, step, at) => {
     const head = value?.content ?? EMPTY
     const tail = step.content ?? EMPTY

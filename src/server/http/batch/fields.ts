@@ -17,7 +17,7 @@ import { BATCH_TAGS_CHARS_MAX, type HttpLimits } from '../limits.ts'
 import { DATE_TIME } from '../option-values.ts'
 import { HANDED_DOWN, type Option, OPTIONS } from '../options.ts'
 import { Refusal } from '../errors/problems.ts'
-import { type Expiry, readPrecondition } from '../requests/request-headers.ts'
+import { type Expiry, expiryOf, readPrecondition } from '../requests/request-headers.ts'
 import { OPERATION_FIELDS } from '../openapi/schemas.ts'
 import { quoted } from '../errors/wording.ts'
 import { badField, type Fields, isExactNumber, isFields } from '../requests/body-fields.ts'
@@ -180,15 +180,16 @@ function readCombines(value: unknown): number | undefined {
 
 export function readWriteWithTtl(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): ParsedRequest {
   const request: ParsedRequest = readWrite(fields, defaults, conditions)
-  const { ttlMs, expiresAtMs } = readOwnExpiry(fields) ?? defaults.expiry
+  const { ttlMs, expiresAtMs, keepsTtl } = readOwnExpiry(fields) ?? defaults.expiry
   request.ttlMs = ttlMs
   request.expiresAtMs = expiresAtMs
+  request.keepsTtl = keepsTtl
   return request
 }
 
 export function readTouch(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): TouchRequest {
   const request = readWriteWithTtl(fields, defaults, conditions)
-  if (request.ttlMs !== undefined || request.expiresAtMs !== undefined) return request
+  if (request.ttlMs !== undefined || request.expiresAtMs !== undefined || request.keepsTtl) return request
   throw new Refusal('bad-body', 'a touch needs expiresAt or ttl: a duration, or "none" to remove the expiry')
 }
 
@@ -234,9 +235,9 @@ function requireRoomInHeaders({ bucket, key }: KeyRequest, { contentType, meta }
 /** An operation that has `ttl` or `expiresAt` inherits neither. A `ttl` of null means no expiry. */
 function readOwnExpiry({ ttl, expiresAt }: Fields): Expiry | undefined {
   if (expiresAt === undefined || expiresAt === null)
-    return ttl === undefined ? undefined : { ttlMs: readField(OPTIONS.ttl, ttl) ?? null, expiresAtMs: undefined }
+    return ttl === undefined ? undefined : expiryOf(readField(OPTIONS.ttl, ttl) ?? null, undefined)
   const expiresAtMs = readExpiresAt(expiresAt)
-  if (ttl === undefined || ttl === null) return { ttlMs: undefined, expiresAtMs }
+  if (ttl === undefined || ttl === null) return expiryOf(undefined, expiresAtMs)
   throw new Refusal('bad-body', 'send either ttl or expiresAt, not both')
 }
 

@@ -13,6 +13,7 @@ import { arrivedBeforeDrain, callerOf } from '../connections/incoming-request.ts
 import { WAIT_MS_MAX } from '../limits.ts'
 import { BOOLEAN, LEVEL, parseDurationMs } from '../option-values.ts'
 import { HANDED_DOWN, type Option, OPTIONS } from '../options.ts'
+import type { Ttl } from '../option-values.ts'
 import { Refusal } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
 
@@ -86,13 +87,19 @@ export function readCommonOptions({ principal, raw, query }: OptionSource, bucke
   return request
 }
 
-/** At most one field is defined. With neither, the bucket's default applies. */
-export type Expiry = Required<Pick<PutRequest, 'ttlMs' | 'expiresAtMs'>>
+/** At most one field is defined. With none, the bucket's default applies. */
+export type Expiry = Required<Pick<PutRequest, 'ttlMs' | 'expiresAtMs' | 'keepsTtl'>>
+
+export function expiryOf(ttl: Ttl | undefined, expiresAtMs: number | undefined): Expiry {
+  return ttl === 'keep'
+    ? { ttlMs: undefined, expiresAtMs, keepsTtl: true }
+    : { ttlMs: ttl, expiresAtMs, keepsTtl: undefined }
+}
 
 export function readExpiry({ raw: { headers }, query }: OptionSource): Expiry {
-  const ttlMs = readOption(OPTIONS.ttl, headers, query)
+  const ttl = readOption(OPTIONS.ttl, headers, query)
   const expiresAtMs = readOption(OPTIONS.expires, headers)
-  if (ttlMs === undefined || expiresAtMs === undefined) return { ttlMs, expiresAtMs }
+  if (ttl === undefined || expiresAtMs === undefined) return expiryOf(ttl, expiresAtMs)
   const detail = 'the request has both a TTL and Quorate-Expires; send only one of them'
   throw new Refusal('bad-header', detail, { fields: { header: OPTIONS.expires.header } })
 }

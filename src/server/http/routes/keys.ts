@@ -276,9 +276,10 @@ function parseRetriable(request: HttpKeyRequest): ParsedRequest {
 
 function parseExpiring(request: HttpKeyRequest): ParsedRequest {
   const parsed = parseRetriable(request)
-  const { ttlMs, expiresAtMs } = readExpiry(request)
+  const { ttlMs, expiresAtMs, keepsTtl } = readExpiry(request)
   parsed.ttlMs = ttlMs
   parsed.expiresAtMs = expiresAtMs
+  parsed.keepsTtl = keepsTtl
   return parsed
 }
 
@@ -295,7 +296,7 @@ function parseUpdate(request: HttpKeyRequest): UnparsedUpdate {
 
 function parseTouch(request: HttpKeyRequest): TouchRequest {
   const parsed = parseExpiring(request)
-  if (parsed.ttlMs === undefined && parsed.expiresAtMs === undefined) {
+  if (parsed.ttlMs === undefined && parsed.expiresAtMs === undefined && !parsed.keepsTtl) {
     const detail = 'a touch needs Quorate-TTL or ?ttl= (a duration, or `none` to remove the expiry), or Quorate-Expires'
     throw new Refusal('bad-header', detail)
   }

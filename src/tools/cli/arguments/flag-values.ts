@@ -48,6 +48,11 @@ export function ttl(text: string): string {
   throw new InvalidArgumentError('Expected a duration above 0, such as 90s, 5m or 7d, or none; a number is seconds.')
 }
 
+/** For the TTL of a put, which may also be `keep`. */
+export function ttlOrKeep(text: string): string {
+  return unquote(text).toLowerCase() === 'keep' ? 'keep' : ttl(text)
+}
+
 /** For a duration from 0 to `max` seconds. The parser returns seconds. */
 export function secondsUpTo(max: number): (text: string) => number {
   return (text) => {

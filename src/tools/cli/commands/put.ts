@@ -9,7 +9,7 @@ import { UsageError } from '../../command/exit-status.ts'
 import { unreadableFile } from '../../command/file-errors.ts'
 import { quote } from '../../command/text.ts'
 import { printJson, printStatus, printValue, warn, type CommandIo } from '../terminal/command-io.ts'
-import { context, entityTag, headerText, ttl } from '../arguments/flag-values.ts'
+import { context, entityTag, headerText, ttlOrKeep } from '../arguments/flag-values.ts'
 import { addKeyFlags, askKey, type KeyFlags } from '../keys/key-command.ts'
 import { answerFacts, valueFields } from '../keys/key-report.ts'
 
@@ -45,7 +45,11 @@ export function register(command: Command, io: CommandIo): void {
     .option('--file <path>', 'take the value from a file')
     .option('--content-type <type>', "the value's media type", headerText)
     .option('--context <context>', 'the causal context that this write supersedes, or "latest"', context)
-    .option('--ttl <duration>', 'time until it expires, such as 90s or 7d, or "none"; a number is seconds', ttl)
+    .option(
+      '--ttl <duration>',
+      'time until it expires, such as 90s or 7d, or "none"; a number is seconds; with --if-match or --context latest, "keep" keeps the expiry',
+      ttlOrKeep,
+    )
     .option('--idempotency-key <key>', 'retries with the same key count as one write', headerText)
     .option('--if-match <etag>', 'write only if the key has this ETag', entityTag)
     .option('--create', 'write only if the key has no value')
