@@ -106,3 +106,19 @@ test.for([
   await expect(db.bucket<number>('b').update('k', change, { keepTtl: true })).rejects.toMatchObject({ code })
   expect(change).toHaveBeenCalledTimes(runs)
 })
+
+test('an update keeps the content type, unless it names one or the value would be misread under it', async () => {
+  const { admin } = await serve()
+  await admin.createBucket('b', { conflict: 'atomic' })
+  const json = admin.bucket<number>('b')
+  const typeOf = async (bucket: Bucket<number>, key: string) => (await bucket.getEntry(key)).siblings[0]?.contentType
+  await json.set('k', 1, { contentType: 'application/vnd.count+json' })
+  await Promise.all([1, 2, 3].map(() => json.update('k', (count = 0) => count + 1)))
+  expect(await typeOf(json, 'k')).toBe('application/vnd.count+json')
+  await json.update('k', (count = 0) => count, { contentType: 'text/x-count' })
+  expect(await typeOf(json, 'k')).toBe('text/x-count')
+  const packed = admin.bucket<number>('b', { codec: 'msgpack' })
+  await packed.increment('sum', 5)
+  await packed.update('sum', (count = 0) => count + 1)
+  expect([await packed.get('sum'), await typeOf(packed, 'sum')]).toEqual([6, 'application/msgpack'])
+})

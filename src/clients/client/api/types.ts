@@ -128,7 +128,7 @@ export interface ValueOptions extends CallOptions {
    * cannot begin or end with white space.
    */
   readonly meta?: Readonly<Record<string, string>> | undefined
-  /** The value's media type. Default: the codec's. */
+  /** The value's media type. Default: the codec's, except that `update` keeps the key's. */
   readonly contentType?: string | undefined
   /** Labels bytes that are already encoded. The client does not compress or decompress. */
   readonly contentEncoding?: string | undefined
@@ -153,10 +153,8 @@ export interface UpdateOptions extends ValueOptions {
  * The options of an increment, and of a change to a set or map. An increment's expiry applies only if it creates the
  * key.
  *
- * Two concurrent writes can give a counter, set or map two expiry times. If a third write comes before either time, the
- * key takes the expiry of the newer of the two. Otherwise it lasts until the later time, and at the earlier one loses
- * what only the expired write added. What that write removed stays removed. If the longer-lived write arrives after
- * that time, it may also lose the additions that the two shared.
+ * An expiry holds against a concurrent change that names none, and applies to all elements of the key. Of two concurrent
+ * expiries, the later write's holds.
  */
 export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | 'expiresAt'> {
   /** Calls with the same key count once. Default: a random one, which covers the call's own retries. */
@@ -249,7 +247,7 @@ export interface DeleteOptions extends CallOptions {
    * this option, the call deletes whatever is stored.
    */
   readonly context?: string | null | undefined
-  /** Delete only if the key matches, as for `set`. */
+  /** Delete only if the key matches, as for `set`. In a counter, set or map, a concurrent change survives the delete. */
   readonly ifMatch?: string | null | undefined
 }
 

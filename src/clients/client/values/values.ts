@@ -9,7 +9,7 @@ import { ConflictError, DecodeError, messageOf } from '../errors/errors.ts'
 import { opaqueKindOf, roundedNumbersIn } from './losses.ts'
 import { ownedBytes } from '../../../owned.ts'
 import { type Content, isRecord, NO_META, type Operation, type StoredSibling } from '../operations.ts'
-import { digitsOf, INCREMENT_TYPE, isTextType } from './stored-forms.ts'
+import { digitsOf, INCREMENT_TYPE, isTextType, predictedSibling } from './stored-forms.ts'
 import type { BucketOptions, Codec, Duration, Entry, Merge, Sibling, ValueOptions } from '../api/types.ts'
 
 export type Resolved<T> = Pick<Entry<T>, 'key' | 'value' | 'siblings' | 'expiresAt' | 'meta'>
@@ -37,6 +37,25 @@ export class Values<T> {
     checkHeaderText('contentType', contentType)
     checkHeaderText('contentEncoding', contentEncoding)
     return { bytes: this.#bytesOf(key, value), contentType, contentEncoding, meta: meta && metaOf(meta) }
+  }
+
+  /**
+   * Gives a new value the content type of the one that it replaces. It keeps the codec's type if the codec would read it as
+   * another value under the old one, or if the old one only says that a node has stored a sum.
+   */
+  withTypeOf(replaced: readonly StoredSibling[], content: Content): Content {
+    const newest = distinctOf(replaced).at(-1)
+    if (newest === undefined || newest.contentType === content.contentType) return content
+    const isSum = newest.contentType === INCREMENT_TYPE && digitsOf(newest.value) !== null
+    if (isSum && this.mayStoreAmbiguousDigits) return content
+    const relabelled = { ...content, contentType: newest.contentType }
+    if (this.#codec === codecOf('bytes')) return relabelled
+    try {
+      const [kept, own] = [relabelled, content].map((one) => this.#decodeCopy(predictedSibling(one)))
+      return isDeepStrictEqual(kept, own) ? relabelled : content
+    } catch {
+      return content
+    }
   }
 
   /** The numbers in the stored values that the json codec has read with other digits. */
