@@ -20,8 +20,12 @@ export interface LeaseOwnerDeps {
   readonly table: LeaseTable
 }
 
-/** How long an owner may be silent. A shorter silence may be that of a busy node. */
+/** How long a member may be silent before leases do without it. A shorter silence may be that of a busy node. */
 const SILENT_MS_MAX = 500
+
+export function isAway(peers: LeaseOwnerDeps['peers'], member: string): boolean {
+  return !peers.reachable(member) || peers.silentMs(member) >= SILENT_MS_MAX
+}
 
 /**
  * Asks the first reachable primary replica. A primary that is only slow is not skipped, because the next one would grant

@@ -14,11 +14,18 @@ export interface LeaseTableDeps {
   readonly monotonic: () => number
   /** The timestamp of the version that this node's replica holds, or else its eviction mark. */
   readonly latestTimestamp: (name: KeyName) => HybridTime
+  /** Whether the member has no link to this node, or has long been silent. */
+  readonly isAway: (member: string) => boolean
 }
 
 interface Entry {
   readonly id: number
   readonly endsAt: number
+  /**
+   * The member through which the lease was granted or last renewed, or null for this node. The lease is void while that
+   * member is away, because the grant may never have reached its holder, who then asks again.
+   */
+  readonly via: string | null
   /**
    * The timestamp that the holder's write will have, or null until the lease is confirmed. The lease is void once this
    * replica reaches that timestamp, because it would refuse the write.
@@ -42,7 +49,7 @@ export class LeaseTable {
    * Applies the request, and returns whether another holder has the key's lease. In that case the request has no
    * effect.
    */
-  handle(request: Omit<LeaseRequest, 'type'>): boolean {
+  handle(request: Omit<LeaseRequest, 'type'>, via: string | null = null): boolean {
     const { action, id, leaseMs, writeTimestamp } = request
     const now = this.#deps.monotonic()
     const name = hexOf(hash64(idOf(request)))
@@ -56,11 +63,12 @@ export class LeaseTable {
       if (endsAt > now && this.#entries.size < LEASES_MAX) break
       this.#entries.delete(other)
     }
-    this.#entries.set(name, { id, endsAt: now + Math.min(leaseMs, LEASE_MS_MAX), writeTimestamp })
+    this.#entries.set(name, { id, endsAt: now + Math.min(leaseMs, LEASE_MS_MAX), via, writeTimestamp })
     return false
   }
 
-  #isVoid({ writeTimestamp }: Entry, name: KeyName): boolean {
+  #isVoid({ via, writeTimestamp }: Entry, name: KeyName): boolean {
+    if (via !== null && this.#deps.isAway(via)) return true
     return writeTimestamp !== null && this.#deps.latestTimestamp(name) >= writeTimestamp
   }
 }

@@ -96,6 +96,16 @@ test('a lease owner is passed over after half a second of silence, and knows of 
   expect(await s.put(s.r1, 'computed', { lease })).toMatchObject({ type: 'stored' })
 })
 
+test('a lease that was granted through a frozen node does not hold up the next caller', async () => {
+  const s = await begin()
+  expect((await read(s, s.f, 10_000)).lease.granted).toBeDefined()
+  await pass(s, 50)
+  s.f.process!.pause(20_000)
+  const pausedAt = s.cluster.time.now
+  expect((await s.cluster.time.runToCompletion(readAndWait(s.r1))).lease.granted).toBeDefined()
+  expect(s.cluster.time.now - pausedAt).toBeLessThan(1000)
+})
+
 test.each(['put', 'delete'] as const)('a %s during the computation voids the lease at once', async (kind) => {
   const s = await begin()
   const lease = await acquire(s, s.f)
@@ -221,7 +231,7 @@ test('a lease of a deleted bucket does not write to its successor', async () => 
 })
 
 test('a full table forgets its oldest lease', () => {
-  const table = new LeaseTable({ monotonic: () => 0, latestTimestamp: () => 0 })
+  const table = new LeaseTable({ monotonic: () => 0, latestTimestamp: () => 0, isAway: () => false })
   const isTaken = (key: number, action: 'hold' | 'check'): boolean =>
     table.handle({
       bucket: 'b',
