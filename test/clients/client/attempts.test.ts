@@ -98,11 +98,29 @@ const CONDITIONAL = { guard: { isConditional: true }, stepAfter: () => 'undecide
 test('a false condition leaves a write unknown only after an attempt in doubt', () => {
   const refusal = problem(412, 'precondition-failed')
   expect(sentWrite({ rules: CONDITIONAL }).onFailure('a', refusal, 10)).toMatchObject(failWith('precondition-failed'))
-  const attempts = sentWrite({ rules: CONDITIONAL })
-  attempts.onSilent('a', 1100)
-  expect(attempts.onFailure('b', refusal, 1110)).toMatchObject(failWith('unavailable'))
+  const attempts = sentWrite({
+    rules: { stepAfter: (failure: Failure) => (failure === refusal ? 'undecided' : undefined) },
+  })
+  attempts.onFailure('a', UNKNOWN, 10)
+  expect(attempts.onFailure('b', refusal, 20)).toMatchObject(failWith('unavailable'))
   expect(attempts.outcome).toBe('unknown')
 })
+
+test.for([
+  [{ success: 'stored' }, { type: 'succeed', result: 'stored' }, 'unknown'],
+  ['not-applied', failWith('precondition-failed'), 'not-applied'],
+  ['unknown', failWith('unavailable'), 'unknown'],
+] as const)(
+  'after a false condition, the late answer %j of the abandoned attempt decides',
+  ([late, action, outcome]) => {
+    const refusal = problem(412, 'precondition-failed')
+    const attempts = sentWrite({ rules: CONDITIONAL })
+    attempts.onSilent('a', 1100)
+    expect(attempts.onFailure('b', refusal, 1110)).toEqual({ type: 'resolve-doubt', refusal })
+    expect(attempts.onLateAnswer(refusal, late)).toMatchObject(action)
+    expect(attempts.outcome).toBe(outcome)
+  },
+)
 
 test('a conditional write keeps time for its last answer, and uses that time only to end a doubt', () => {
   const rules = { guard: CONDITIONAL.guard }

@@ -156,6 +156,17 @@ describe('a call that has no fence', () => {
     expect(performance.now() - sentAt).toBeLessThan(5000)
   })
 
+  test('a false condition after an abandoned attempt is certain once that attempt is refused too', async () => {
+    let thaw = (): void => {}
+    const refuse = (isFirst: boolean): Answer => {
+      if (!isFirst) thaw()
+      return FALSE_CONDITION
+    }
+    const { bucket, freeze } = await members(refuse, {}, settingsOf('lww'))
+    thaw = freeze()
+    await expect(claim(bucket)).rejects.toMatchObject({ code: 'precondition-failed', outcome: 'not-applied' })
+  })
+
   test('conditional writes of a contended key go to its first primary replica', async () => {
     const { bucket, first } = await members(() => FALSE_CONDITION, {}, settingsOf('lww'))
     const lose = (): Promise<unknown> => bucket.delete('k', { ifMatch: 'old' }).catch(() => null)

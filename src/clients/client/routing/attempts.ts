@@ -9,7 +9,7 @@
 //
 // Invariants: `outcome` is `not-applied` only if no attempt can have been applied. A write that fails in doubt ends only
 // after its abandoned attempt has, so that no later write of its key overtakes that attempt. Only a write that finds its
-// key changed ends at once. Its condition or lease still binds the abandoned attempt, whose node may stay frozen for long.
+// key changed ends sooner. Its condition or lease still binds the abandoned attempt, whose node may stay frozen for long.
 
 import type { Outcome } from '../errors/errors.ts'
 import type { FencedWrite } from './fences.ts'
@@ -51,6 +51,8 @@ export type Action<Address, T> =
   /** No address was usable at `since`. The wait must start from that time, or it misses a breaker that has just closed. */
   | { readonly type: 'await-address'; readonly since: number }
   | { readonly type: 'await-abandoned' }
+  /** Only the abandoned attempt leaves the write in doubt. Its answer is awaited unless its address stays silent. */
+  | { readonly type: 'resolve-doubt'; readonly refusal: Failure }
   | { readonly type: 'succeed'; readonly result: T }
   | { readonly type: 'fail'; readonly error: unknown }
 
@@ -67,7 +69,7 @@ export type Action<Address, T> =
  * | `fail`          | a fault of the request                   | The call fails with this failure                    |
  * | `fail-for-good` | a refusal that holds for every attempt   | The same, and the write is no longer in doubt       |
  * | `give-up`       | a refusal because the key has changed    | Like `fail`, but no abandoned attempt is awaited    |
- * | `undecided`     | a false condition that no key remembers  | The same. A write in doubt fails as `unavailable`   |
+ * | `undecided`     | a false condition that no key remembers  | It is the result only if no other attempt may apply |
  */
 export type Step =
   | 'go-on'
@@ -165,6 +167,8 @@ export class Attempts<Address, T> {
   #backoffs = 0
   /** `overtaken`: an attempt after the one that was last abandoned may have been applied too. */
   #abandoned: 'none' | 'latest' | 'overtaken' = 'none'
+  /** Whether the attempt that was last abandoned is the first that may have been applied. */
+  #isFirstDoubt = false
   /** The addresses whose last failure has shown an outage. */
   #inOutage: Address[] = []
   #error: unknown
@@ -192,10 +196,14 @@ export class Attempts<Address, T> {
     return !this.#rules.isWrite || (this.#state === 'sent' && this.#rules.guard?.mayBeAbandoned === true)
   }
 
+  /** How long the address of the open attempt must have been silent before that attempt is abandoned. */
+  get patienceMs(): number {
+    return (this.#rules.guard ?? this.#rules).patienceMs ?? 0
+  }
+
   /** For how much longer the open attempt should be awaited although its address has been silent since `silentAt`. */
   graceMs(now: number, silentAt: number): number {
-    const patienceMs = (this.#rules.guard ?? this.#rules).patienceMs ?? 0
-    return Math.max(0, this.#uploadedAt - now, silentAt + patienceMs - now, this.fenced?.graceMs(now) ?? 0)
+    return Math.max(0, this.#uploadedAt - now, silentAt + this.patienceMs - now, this.fenced?.graceMs(now) ?? 0)
   }
 
   /** Whether this failure of the open attempt should keep all calls away from its address. */
@@ -235,6 +243,7 @@ export class Attempts<Address, T> {
   /** The address has stayed silent beyond `graceMs`, and the attempt may be abandoned. */
   onSilent(address: Address, now: number): Action<Address, T> {
     this.tried.push(address)
+    this.#isFirstDoubt = !this.isInDoubt
     this.isInDoubt = this.#rules.isWrite
     this.#abandoned = 'latest'
     this.fenced?.noteDoubt()
@@ -273,8 +282,16 @@ export class Attempts<Address, T> {
       case 'give-up':
         return this.#giveUp(failure)
       case 'undecided':
+        if (this.#isFirstDoubt && this.#abandoned === 'latest') return { type: 'resolve-doubt', refusal: failure }
         return this.#giveUp(this.isInDoubt ? UNDECIDED : failure)
     }
+  }
+
+  /** Ends `resolve-doubt`. `late` is the success or the outcome of the abandoned attempt. */
+  onLateAnswer(refusal: Failure, late: { readonly success: T } | Outcome): Action<Address, T> {
+    if (typeof late === 'object') return this.onSuccess(late.success)
+    this.isInDoubt = late === 'unknown'
+    return this.#giveUp(this.isInDoubt ? UNDECIDED : refusal)
   }
 
   #giveUp(failure: Failure): Action<Address, T> {

@@ -11,6 +11,9 @@ import type { Topology } from './topology.ts'
 /** How often a call that fails fast checks whether the addresses that it waits for have turned out to be down. */
 const DOWN_CHECK_MS = 50
 
+/** After this much silence, a write no longer waits for the answer that could resolve its doubt. */
+const DOUBT_MS_MAX = 1500
+
 export interface Request<T> extends Rules {
   /** Whether the request may leave an address that falls silent (`hedges.ts`). */
   readonly isHedged?: boolean
@@ -28,6 +31,7 @@ export async function withRetries<T extends { readonly ok: true }>(
   if (request.isWrite) call.write = attempts
   /** The success of the attempt that was last abandoned, or null if it fails. */
   let abandoned: Promise<T | null> | undefined
+  let left: { readonly endpoint: Endpoint; readonly answer: Promise<T | Failure> } | undefined
 
   const send = async (endpoint: Endpoint, timeoutMs: number): Promise<Action<Endpoint, T>> => {
     call.awaited = endpoint
@@ -44,6 +48,7 @@ export async function withRetries<T extends { readonly ok: true }>(
         return late.ok ? late : null
       }
       abandoned = answer.then(onEnd, () => null)
+      left = { endpoint, answer }
       return attempts.onSilent(endpoint, clock.now())
     }
     if (result.ok) {
@@ -62,7 +67,10 @@ export async function withRetries<T extends { readonly ok: true }>(
     try {
       if (action.type === 'send') action = await send(action.address, action.timeoutMs)
       else if (action.type === 'await-abandoned') action = attempts.onAbandonedEnd((await abandoned) ?? null)
-      else {
+      else if (action.type === 'resolve-doubt') {
+        const late = left ? await lateAnswer(call, left.endpoint, left.answer) : NO_RESPONSE
+        action = attempts.onLateAnswer(action.refusal, late.ok ? { success: late } : late.outcome)
+      } else {
         await (action.type === 'pause' ? call.pause(action.ms) : untilUsable(topology, call, action.since))
         action = attempts.onReady(clock.now())
       }
@@ -71,6 +79,13 @@ export async function withRetries<T extends { readonly ok: true }>(
     }
   }
   return action.result
+}
+
+/** The answer to an abandoned attempt, unless its address stays silent. The node may only have been busy. */
+async function lateAnswer<T>(call: Call, { silence }: Endpoint, answer: Promise<T | Failure>): Promise<T | Failure> {
+  const waitMs = silence.unansweredSince + DOUBT_MS_MAX - clock.now()
+  await call.pause(Math.max(0, Math.ceil(waitMs)), [Promise.allSettled([answer])])
+  return silence.isSilent ? Promise.race([answer, Promise.resolve(NO_RESPONSE)]) : answer
 }
 
 /** Waits before the call repeats work of several requests. */
