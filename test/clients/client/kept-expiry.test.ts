@@ -1,6 +1,5 @@
-// `keepTtl` keeps an expiry to the millisecond, whatever the client's clock shows.
+// An update keeps an expiry to the millisecond, whatever the client's clock shows, and keeps the content type.
 
-import { pack, unpack } from 'msgpackr'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Bucket, createClient } from '../../../src/clients/client/index.ts'
 import { StoppedClock, startNode } from '../../server/http/in-memory-node.ts'
@@ -65,46 +64,95 @@ describe.each([
   })
 })
 
-test('an update in doubt whose expiry then passes repeats its write instead of its function', async () => {
-  const receipt = 'n=1, required=1, replied=1, hinted=0, durable=0, guarantee="linearizable", node="stub", ring=1'
-  const expires = new Date(Date.now() + 500)
-  const headers = { 'quorate-receipt': receipt, etag: '"1"', 'quorate-expires': expires.toISOString() }
-  const refusal = { status: 400, code: 'bad-request', invalid: 'expiry' }
-  const node = await stubNode(
-    { status: 200, headers, body: 1 },
-    'reset',
-    { status: 200, body: pack({ results: [refusal] }) },
-    { status: 204, headers: { 'quorate-receipt': receipt } },
-  )
-  node.settings = { n: 1, conflict: 'atomic' }
-  await using db = createClient(node.url, { discover: false, timeout: '30s' })
-  const change = vi.fn((count: number = 0) => count + 1)
-  expect(await db.bucket<number>('b').update('k', change, { keepTtl: true })).toBe(2)
-  expect(change).toHaveBeenCalledOnce()
-  const [first] = (unpack(node.received[1]!.body) as { ops: { idempotencyKey: string }[] }).ops
-  expect(first).toMatchObject({ expiresAt: expires.getTime() })
-  expect(node.received.at(-1)?.headers).toMatchObject({
-    'quorate-ttl': '0.001',
-    'if-match': '"1"',
-    'idempotency-key': `"${first?.idempotencyKey}"`,
+test.each([
+  ['atomic', {}],
+  ['lww', {}],
+  ['siblings', {}],
+  ['siblings', { merge: (values: number[]) => Math.max(...values) }],
+] as const)(
+  'an update in a bucket of mode %s with %o keeps the expiry that it does not name',
+  async (conflict, options) => {
+    const { admin, client } = await serve()
+    await admin.createBucket('b', { conflict })
+    const bucket = client().bucket<number>('b', options)
+    const other = admin.bucket<number>('b')
+    const minutesLeft = async (): Promise<number | null> => {
+      const { expiresAt } = await other.getEntry('k')
+      return expiresAt && Math.round((Number(expiresAt) - Date.now()) / 60_000)
+    }
+    const next = (count = 0): number => count + 1
+    await bucket.set('k', 0, { ttl: '10m' })
+    await Promise.all([1, 2, 3].map(() => bucket.update('k', next)))
+    expect(await minutesLeft()).toBe(10)
+
+    let renewal: Promise<unknown> | undefined
+    await bucket.update('k', async (count) => {
+      await (renewal ??= conflict === 'siblings' ? other.set('k', 3, { ttl: '20m' }) : other.touch('k', '20m'))
+      return next(count)
+    })
+    await bucket.update('k', next)
+    expect([await minutesLeft(), await bucket.get('k')]).toEqual([20, 5])
+
+    await admin.bucket<number>('b', { ttl: '30m' }).update('k', next)
+    expect(await minutesLeft()).toBe(30)
+    await bucket.update('k', next, { keepTtl: false })
+    expect(await minutesLeft()).toBeNull()
+    await admin.createBucket('b', { conflict, ttl: '40m' })
+    await client().bucket<number>('b', options).update('k', next)
+    expect(await minutesLeft()).toBe(40)
+  },
+)
+
+test('a transaction with keepTtl keeps a touch that came after its read', async () => {
+  const { admin, client } = await serve()
+  await admin.createBucket('b', { conflict: 'atomic' })
+  const bucket = admin.bucket<number>('b')
+  await bucket.set('k', 0, { ttl: '10m' })
+  await bucket.transaction(async (tx) => {
+    await tx.get('k')
+    await client().bucket('b').touch('k', null)
+    tx.set('k', 1, { keepTtl: true })
   })
+  expect(await bucket.getEntry('k')).toMatchObject({ value: 1, expiresAt: null })
 })
 
-test.for([
-  ['names the expiry', 2, { invalid: 'expiry' }],
-  ['has another cause', 1, {}],
-] as const)('after a refusal that %s, the function has run %i times', async ([, runs, fields]) => {
+describe('with a node that refuses keep', () => {
   const receipt = RECEIPT.replace('strict', 'linearizable')
-  const headers = { 'quorate-receipt': receipt, etag: '"1"', 'quorate-expires': '2100-01-01T00:00:00.000Z' }
-  const read = { status: 200, headers, body: 1 }
-  const refusal = { status: 200, body: pack({ results: [{ status: 400, code: 'bad-request', ...fields }] }) }
-  const node = await stubNode(read, refusal, read, problem(403, 'forbidden'))
-  node.settings = { n: 1, conflict: 'atomic' }
-  await using db = createClient(node.url, { discover: false, timeout: '30s' })
-  const change = vi.fn((count: number = 0) => count + 1)
-  const code = runs === 1 ? 'bad-request' : 'forbidden'
-  await expect(db.bucket<number>('b').update('k', change, { keepTtl: true })).rejects.toMatchObject({ code })
-  expect(change).toHaveBeenCalledTimes(runs)
+  const expires = '2100-01-01T00:00:00.000Z'
+  const read = {
+    status: 200,
+    headers: { 'quorate-receipt': receipt, etag: '"1"', 'quorate-expires': expires },
+    body: 1,
+  }
+  const unknownTtl = problem(400, 'bad-header')
+  const passed = problem(400, 'bad-request', { invalid: 'expiry' })
+
+  async function updating(...replies: Parameters<typeof stubNode>) {
+    const node = await stubNode(...replies)
+    node.settings = { n: 1, conflict: 'atomic' }
+    await using db = createClient(node.url, { discover: false, timeout: '30s' })
+    const change = vi.fn((count: number = 0) => count + 1)
+    const [outcome] = await Promise.allSettled([db.bucket<number>('b').update('k', change)])
+    return { outcome, runs: change.mock.calls.length, sent: node.received.map(({ headers }) => headers) }
+  }
+
+  test('an update sends the expiry of its read, and repeats a write in doubt once that has passed', async () => {
+    const stored = { status: 204, headers: { 'quorate-receipt': receipt } }
+    const { outcome, runs, sent } = await updating(read, unknownTtl, 'reset', passed, stored)
+    expect([outcome, runs]).toEqual([{ status: 'fulfilled', value: 2 }, 1])
+    const writes = sent.slice(1)
+    const expiries = writes.map((headers) => headers['quorate-ttl'] ?? headers['quorate-expires'])
+    expect(expiries).toEqual(['keep', expires, expires, '0.001'])
+    expect(writes[3]).toMatchObject({ 'if-match': '"1"', 'idempotency-key': writes[1]?.['idempotency-key'] })
+  })
+
+  test.for([
+    ['names the expiry', 2, passed, 'forbidden'],
+    ['has another cause', 1, unknownTtl, 'bad-header'],
+  ] as const)('after a refusal that %s, the function has run %i times', async ([, runs, refusal, code]) => {
+    const result = await updating(read, unknownTtl, refusal, read, problem(403, 'forbidden'))
+    expect(result).toMatchObject({ outcome: { reason: { code } }, runs })
+  })
 })
 
 test('an update keeps the content type, unless it names one or the value would be misread under it', async () => {

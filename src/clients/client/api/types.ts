@@ -136,13 +136,11 @@ export interface ValueOptions extends CallOptions {
 
 export interface UpdateOptions extends ValueOptions {
   /**
-   * A key that has a value keeps its expiry, or stays without one. `ttl` and `expiresAt` then apply only to a new key.
+   * Whether a key that has a value keeps its expiry, or stays without one. `ttl` and `expiresAt` then apply only to a new
+   * key. By default, `update` keeps the expiry unless the call, the handle or the bucket has a TTL.
    *
    * The expiry is kept to the millisecond, whatever the client's clock shows. If the key expires before the write, the
-   * function runs again without a value. A `touch` between the read and the write is undone, even in an atomic bucket.
-   *
-   * The client sends the time of an expiry only in a batch, so the write is one even with `batch: false`. A value above
-   * 8 MiB sends a TTL, and its expiry can move by the request's delay and the difference between the clocks.
+   * function runs again without a value. A `touch` while the function runs holds.
    */
   readonly keepTtl?: boolean | undefined
   /** Whether the key keeps its metadata, to which `meta` is added. Default: true, unless the call gives `meta`. */
@@ -187,7 +185,7 @@ export interface TransactionOptions extends WaitOptions {
   readonly idempotencyKey?: string | undefined
 }
 
-/** With `keepTtl`, the transaction reads the key. */
+/** `keepTtl` is false by default. With it, the transaction reads the key. */
 export type TransactionSetOptions = Omit<UpdateOptions, keyof CallOptions | 'keepMeta'>
 
 /** The expiry applies only if the increment creates the key. */

@@ -95,7 +95,8 @@ async function commit(
 ): Promise<'committed' | 'conflict' | null> {
   if (parts.length === 0) return 'committed'
   if (parts.some(({ job }) => job.call.stopped !== null)) return null
-  const put = { ...combined(parts, 'atomic'), ...conditionOn(found) }
+  const last = combined(parts, 'atomic')
+  const put = { ...last, ...conditionOn(found), keepsTtl: last.isExpiryKept }
   const verdict = await sendFor(session, parts, async (call) => {
     try {
       await write(session, call, put)

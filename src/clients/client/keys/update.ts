@@ -13,14 +13,15 @@ import type { Level } from '../api/types.ts'
 import type { Call } from '../routing/call.ts'
 import { afterConflict } from './conflict-backoff.ts'
 import { isConflict } from '../errors/errors.ts'
-import { hasKeptExpiryPassed } from './kept-expiry.ts'
+import { hasKeptExpiryPassed, keptExpiry } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
 import type { Compute, UpdateRun } from '../session/key-queues.ts'
 import { isLinearizable, type Operation, type Success } from '../operations.ts'
 import { backOff } from '../routing/retry.ts'
 import type { Session } from '../session/session.ts'
 import type { KnownSettings } from '../session/settings-cache.ts'
-import { clock } from '../time.ts'
+import { clock, nextTurn } from '../time.ts'
+import { lastExpiryOf } from '../values/values.ts'
 import { bucketPath } from '../transport/http.ts'
 
 export async function update(
@@ -40,13 +41,15 @@ export async function update(
     const merges = hasMerge && (put.expectConflict ?? session.settings.modeOf(bucket) ?? 'siblings') === 'siblings'
     const run = retries === 0 ? begun : undefined
     const found = run?.found ?? (await read(session, call, merges ? { ...get } : majorityRead(get, settings)))
-    const next = await (run?.next ?? compute(call, found))
+    const computing = run?.next ?? compute(call, found)
+    const next = await (merges ? withRecentExpiry(session, call, get, computing) : computing)
     if (next === null) continue
     try {
       if (merges && !isLinearizable(found) && (await writeAsSibling(session, call, next, found))) return
       await write(session, call, {
         ...(isLinearizable(found) ? next : majorityWrite(next, settings)),
         ...conditionOn(found),
+        keepsTtl: next.isExpiryKept,
       })
       return
     } catch (error) {
@@ -70,6 +73,23 @@ async function settingsOf(session: Session, call: Call, bucket: string): Promise
     void settings.learn(bucket, json, headers)
   }
   return settings.known(bucket)
+}
+
+/**
+ * A write under a context sends the expiry that it keeps. If the function has waited for anything, the expiry is read
+ * again, so that a renewal during that wait holds.
+ */
+async function withRecentExpiry(
+  session: Session,
+  call: Call,
+  get: Operation,
+  computing: Promise<Operation | null>,
+): Promise<Operation | null> {
+  const hasWaited = await Promise.race([computing.then(() => false), nextTurn().then(() => true)])
+  const next = await computing
+  if (!hasWaited || next?.isExpiryKept !== true) return next
+  const { values } = await read(session, call, { ...get })
+  return values.length === 0 ? next : { ...next, ...keptExpiry(lastExpiryOf(values)) }
 }
 
 /** Writes under the read's context. Returns false, and writes nothing, if the bucket has another mode than `siblings`. */

@@ -169,7 +169,7 @@ function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): 
 function headerText(kind: OptionRow['kind'], value: unknown): string {
   const text = String(value)
   if (kind === 'flag') return value ? '?1' : '?0'
-  if (kind === 'ttl') return value === null ? 'none' : String(Number(value) / 1000)
+  if (kind === 'ttl' && text !== 'keep') return value === null ? 'none' : String(Number(value) / 1000)
   if (kind === 'milliseconds') return `${text}ms`
   if (kind === 'time') return new Date(Number(value)).toISOString()
   if (kind === 'quoted') return `"${text.replace(/["\\]/g, '\\$&')}"`
@@ -178,7 +178,8 @@ function headerText(kind: OptionRow['kind'], value: unknown): string {
 
 /** The options to send. A node refuses an expiry in the past, so a caller's `expiresAt` that is close becomes a TTL. */
 export function optionsOf(operation: Operation, endpoint: Channel): OptionValues {
-  const { expiresAtMs, isCopy, isExpiryKept } = operation
+  const { expiresAtMs, isCopy, isExpiryKept, keepsTtl } = operation
+  if (keepsTtl) return { ...operation, ttlMs: 'keep', expiresAtMs: undefined }
   if (expiresAtMs === undefined || isCopy || isExpiryKept) return operation
   const ttlMs = expiresAtMs - Date.now()
   if (ttlMs >= EXPIRY_AHEAD_MS_MIN && expiresAtMs >= endpoint.clock.after(EXPIRY_AHEAD_MS_MIN)) return operation

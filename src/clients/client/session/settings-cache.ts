@@ -30,6 +30,7 @@ export interface KnownSettings {
   readonly isLww: boolean
   readonly isAtomic: boolean
   readonly evicts: boolean
+  readonly hasTtl: boolean
   readonly localCacheMs: number
 }
 
@@ -174,7 +175,7 @@ export class SettingsCache {
     if (cached.hasFences) this.#topology.fences.setTime(nodeMs, clock.now())
   }
 
-  async #store(cached: Cached, { n, r, w, conflict, eviction, localCacheMs }: Fields): Promise<void> {
+  async #store(cached: Cached, { n, r, w, conflict, eviction, ttlSeconds, localCacheMs }: Fields): Promise<void> {
     if (typeof n !== 'number') return
     cached.settings = {
       n,
@@ -184,6 +185,7 @@ export class SettingsCache {
       isLww: conflict === 'lww',
       isAtomic: conflict === 'atomic',
       evicts: eviction === true,
+      hasTtl: typeof ttlSeconds === 'number',
       localCacheMs: Number(localCacheMs ?? 0),
     }
     cached.mode = nonDefaultMode(conflict) ?? cached.mode

@@ -105,10 +105,7 @@ export class Values<T> {
     const newest = siblings.at(-1)
     // `merge` gets copies of its own, so it may change its arguments.
     const value = siblings.length > 1 && this.#merge !== undefined ? this.value(key, distinct) : newest?.value
-    const expiries = stored.map(({ expiresAt }) => expiresAt?.getTime() ?? Infinity)
-    const lastExpiry = Math.max(...expiries)
-    const expiresAt = Number.isFinite(lastExpiry) ? new Date(lastExpiry) : null
-    return { key, value, siblings, expiresAt, meta: newest?.meta ?? NO_META }
+    return { key, value, siblings, expiresAt: lastExpiryOf(stored), meta: newest?.meta ?? NO_META }
   }
 
   /**
@@ -182,6 +179,12 @@ export class Values<T> {
       throw new DecodeError('decode-failed', message, { cause: error })
     }
   }
+}
+
+/** When the last of a key's values expires. Null if one never does, or if there is none. */
+export function lastExpiryOf(stored: readonly StoredSibling[]): Date | null {
+  const lastMs = Math.max(...stored.map(({ expiresAt }) => expiresAt?.getTime() ?? Infinity))
+  return Number.isFinite(lastMs) ? new Date(lastMs) : null
 }
 
 /** Sorts oldest first, and keeps the newest of equal siblings, which a retried write leaves behind. */

@@ -3,7 +3,8 @@
 // that nobody reads after they expire cost nothing: tombstone GC purges them directly. Only in a bucket with a change
 // feed does a node read them itself (`watch/expiry-sweeper.ts`).
 //
-// A tombstone would lose the removals of a counter, set or map, so their versions are joined into one instead.
+// A tombstone would lose the removals of a counter, set or map, and the elements of a key that a sibling has renewed. So
+// their versions are joined into one instead.
 //
 // This is the last step of a read. Its tombstone is sent by `write/quorum-write.ts`, like any write.
 
@@ -81,7 +82,8 @@ export class ExpiryRecorder {
   async #writeTombstone(plan: KeyPlan, read: ReadResult, expired: readonly Version[]): Promise<KeyState | null> {
     const { keyState: before, asOfMs } = read
     const { hasRemovals, joinedAfterExpiry } = this.#deps.formats
-    const joined = expired.some(hasRemovals) ? joinedAfterExpiry(before.versions, plan.settings.conflict, asOfMs) : null
+    const needsJoin = expired.some(hasRemovals) || before.versions.some((version) => isLive(version, asOfMs))
+    const joined = needsJoin ? joinedAfterExpiry(before.versions, plan.settings.conflict, asOfMs) : null
     const replaced = joined ? before.versions : expired
     const version: Version = {
       dot: this.#deps.dotAllocator.next(plan.name.partition),

@@ -31,6 +31,13 @@ describe('a renewal of a set that is concurrent with a later change without a TT
     await expectEverywhere(scenario, ttlMs === null ? ['eggs', 'milk', 'tea'] : undefined)
   })
 
+  test('keeps the elements of a version that has expired just before the sides meet', async () => {
+    const scenario = await diverged(HOUR_MS)
+    await scenario.stepClocks(30_000)
+    await scenario.reunite()
+    expect(await valueOf(scenario, scenario.r1, 'all')).toEqual(['eggs', 'milk', 'tea'])
+  })
+
   test('holds through a third change', async () => {
     const scenario = await diverged(HOUR_MS)
     await scenario.reunite()
