@@ -13,6 +13,7 @@ import type {
   IncrementOptions,
   IncrementOutcome,
   KeyOptions,
+  Precondition,
   PutOptions,
   PutOutcome,
   TouchOptions,
@@ -87,7 +88,7 @@ export class DataTypeCoordinator {
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
     if (plan.settings.conflict !== 'counter') return this.#refuse('increment-unsupported', options)
-    if (options.precondition) return this.#refuse('condition-unsupported', options)
+    if (couldPass(options.precondition)) return this.#refuse('condition-unsupported', options)
     return await this.increments.increment(plan, options)
   }
 
@@ -99,7 +100,7 @@ export class DataTypeCoordinator {
     const isSet = conflict === 'set' && options.set === undefined
     const isMap = conflict === 'map' && options.add === undefined
     if (!isSet && !isMap) return this.#refuse('update-unsupported', options)
-    if (options.precondition) return this.#refuse('condition-unsupported', options)
+    if (couldPass(options.precondition)) return this.#refuse('condition-unsupported', options)
     const writer = isSet ? this.#sets : this.#maps
     const edited = await writer.submit(plan, options, updating(options))
     if (edited.type !== 'edited') return edited
@@ -156,6 +157,11 @@ export class DataTypeCoordinator {
     const conflict: string = plan.settings.conflict
     return { type, conflict, ...emptyResult(plan, plan.w) }
   }
+}
+
+/** A condition without an ETag never holds, so it is exact. A batch uses it to ask whether the key remembers a write. */
+function couldPass(precondition: Precondition | undefined): boolean {
+  return precondition !== undefined && (precondition.type === 'none' || precondition.etags.length > 0)
 }
 
 /** The one version that a read shows for the joined state of the `live` versions. */

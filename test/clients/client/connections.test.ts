@@ -60,7 +60,8 @@ test.each([502, 503, 504])(
     const gateway = { status, headers: { 'retry-after': '0' }, body: { code: 'UPSTREAM_FAILED' } }
     const node = await stubNode(gateway, problem(412, 'precondition-failed'))
     const writing = open(node.url).bucket('b').set('k', 1, { ifNoneMatch: '*' })
-    await expect(writing).rejects.toMatchObject({ code: 'precondition-failed', outcome: 'unknown' })
+    await expect(writing).rejects.toMatchObject({ code: 'unavailable', outcome: 'unknown' })
+    expect(node.received).toHaveLength(2)
   },
 )
 

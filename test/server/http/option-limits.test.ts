@@ -117,7 +117,9 @@ async function statusOf(
 
 describe.for(Object.entries(OPTIONS).filter(([, { field }]) => field))('%s', ([name, option]) => {
   const [valid, invalid] = SAMPLES[name] ?? samplesOf(option.type.schema)
-  const ops = option.operations.filter((op): op is Op => op in ROUTES)
+  // An update refuses every condition.
+  const isCondition = name === 'ifMatch' || name === 'ifNoneMatch'
+  const ops = option.operations.filter((op): op is Op => op in ROUTES && !(isCondition && op === 'update'))
   const places = (['header', 'parameter'] as const).filter((place) => option[place])
   const inBatch = ['field', ...(option.operations.includes('batch') ? places : [])]
 

@@ -80,6 +80,7 @@ const IGNORED_IN_QUERY = [
   'retryAge',
   'hedgeGeneration',
   'fence',
+  'mirror',
   'lease',
   'contentEncoding',
   'meta',

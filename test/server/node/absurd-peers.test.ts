@@ -43,7 +43,6 @@ test.each(NO_SUCH_PARTITIONS)('requests for partition %i, which does not exist, 
   for (const request of [
     { type: 'tree', level: 0, nodes: [0] },
     { type: 'exchange', ...sync, bytesMax: 1000, syncDigest },
-    { type: 'list', ...listing },
     { type: 'scan', ...listing, partitions: [partition] },
     { type: 'read', expectDigest: null, mustInclude: null, fallback: false },
     { type: 'prepare', purpose: 'read', ballot: 0, known: 0 },

@@ -256,7 +256,7 @@ describe('the tombstones of a bucket with a feed', () => {
   })
 })
 
-test('a watcher of a set hears when the older of two concurrent states expires', async () => {
+test('a watcher of a set hears when it expires with the later of two concurrent expiries', async () => {
   const { scenario, time, run } = await begin({ conflict: 'set' }, { nodes: 3 })
   const add = (host: Host, name: string, ttlMs: number | null) =>
     run(
@@ -272,17 +272,17 @@ test('a watcher of a set hears when the older of two concurrent states expires',
       }),
     )
   await scenario.cutOff(scenario.r0)
+  await add(scenario.r1, 'lasting', null)
   await add(scenario.r0, 'brief', 40_000)
   const addedAt = time.now
-  await add(scenario.r1, 'lasting', null)
   await scenario.reunite()
   const heard: string[] = []
   nodeOf(scenario.r1).watch({ bucket, key: 'tags' }, (outcome) => heard.push(textOf(outcome)))
   await time.runFor(1000)
-  expect(heard.at(-1)).toContain('brief')
+  expect(heard.at(-1)).toContain('["brief","lasting"]')
   await scenario.until(() => heard.at(-1)?.includes('brief') === false)
   expect(time.now - addedAt).toBeLessThan(40_200)
-  expect(heard.at(-1)).toContain('lasting')
+  expect(heard.at(-1)).not.toContain('lasting')
 })
 
 test.each([{ w: 'all' }, { r: 1, w: 'all' }, { r: 1, w: 1 }] as const)(
