@@ -35,13 +35,13 @@ test(
   { timeout: 60_000 },
   async () => {
     const plan = {
-      ...planOf(1),
+      ...planOf(2),
       memory: false,
       lossesMax: 1,
       ownLevels: false,
       faults: ['failed-read', 'isolate'],
     } as const
-    const result = await runSeed(1, {
+    const result = await runSeed(2, {
       plan: { ...plan, buckets: plan.buckets.slice(0, 2), repairOptions: DEFAULT_REPAIR_OPTIONS },
     })
     expect(result.violations).toEqual([])

@@ -273,6 +273,7 @@ test('a watcher of a set hears when it expires with the later of two concurrent 
     )
   await scenario.cutOff(scenario.r0)
   await add(scenario.r1, 'lasting', null)
+  await time.runFor(1000)
   await add(scenario.r0, 'brief', 40_000)
   const addedAt = time.now
   await scenario.reunite()
