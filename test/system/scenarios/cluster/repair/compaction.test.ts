@@ -171,7 +171,7 @@ test('the files hold exactly the live values, in every mode, after an outage and
   await fc.assert(property, { numRuns: 12, endOnFailure: true })
 })
 
-test('a removed element leaves a concurrent sibling, whose other elements keep their expiry', async () => {
+test('a removed element leaves a concurrent sibling, whose other elements stay until the key expires', async () => {
   const s = await Scenario.begin({ nodes: 3, bucket: { conflict: 'set' }, timings: NO_REPAIR })
   await update(s, s.r0, { add: ['<<removed>>', '<<kept>>'], w: 'all' })
   await s.cutOff(s.r2)
@@ -182,7 +182,7 @@ test('a removed element leaves a concurrent sibling, whose other elements keep t
   expect(markersOn(s.cluster.hosts)).toEqual(['<<added>>', '<<brief>>', '<<kept>>'])
   expect(await valueOf(s, s.r1)).toEqual(['<<added>>', '<<brief>>', '<<kept>>'])
   await s.cluster.time.runFor(8000)
-  expect(await valueOf(s, s.r1)).toEqual(['<<added>>', '<<kept>>'])
+  expect(await s.shows(s.r1)).toBeNull()
 })
 
 test('concurrent values of a field get a warning, and a delete that a compacted member has missed still holds', async () => {
