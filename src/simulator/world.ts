@@ -38,6 +38,9 @@ export interface Load {
   readonly valueBytes?: number
 }
 
+/** Counted among the operations. */
+export const RESTART_OF_FULL_MEMBER = 'restart of a full member'
+
 export interface World {
   readonly plan: SeedPlan
   readonly cluster: SimulatedCluster

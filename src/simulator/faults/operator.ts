@@ -5,7 +5,7 @@ import { NO_NETWORK_FAULTS } from '../machines/network.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../machines/simulated-disk.ts'
 import { wait } from '../machines/virtual-clock.ts'
-import type { World } from '../world.ts'
+import { RESTART_OF_FULL_MEMBER, tally, type World } from '../world.ts'
 
 const BYTES_ENOUGH = 1 << 26
 
@@ -51,6 +51,7 @@ export class Operator {
     if (!host.serving || !storage?.space.isFull || storage.status.stats.bytes > BYTES_ENOUGH || this.#world.plan.memory)
       return
     this.#world.trace(`enlarge ${host.name}`)
+    tally(this.#world.operations, RESTART_OF_FULL_MEMBER)
     this.#world.cluster.crash(host, 'reset', false)
     this.#world.cluster.start(host)
   }

@@ -10,7 +10,7 @@ import { describeOutcome } from '../reports/describe.ts'
 import type { PlannedBucket } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../machines/virtual-clock.ts'
-import { tally, type World } from '../world.ts'
+import { RESTART_OF_FULL_MEMBER, tally, type World } from '../world.ts'
 import { Access, TIMEOUT_MS } from './access.ts'
 import { BRIEF_SECONDS_MAX } from './plan.ts'
 
@@ -217,11 +217,11 @@ export class Consumer {
     if (cause === 'rollback' || cause === 'cleared') this.#violate(`gets 410 with the false cause ${cause}`)
     const awayMs = cluster.time.now - this.#position.caughtUpAt
     const isEarly = awayMs + clockStepsMs <= 1000 * this.#bucket.settings.changesSeconds
-    const wasFull = faults.has('filling-disks') || faults.has('full-disk')
+    const wasFull = faults.has('filling-disks') || faults.has('full-disk') || operations.has(RESTART_OF_FULL_MEMBER)
     const isEventId = this.#position.cursor === this.#position.resumedFrom
     const mayBeLost = cause === 'unknown' && isEventId && wasFull && cluster.hosts.some(({ starts }) => starts > 1)
     if (
-      violations.judges('G23 expired cursors', isEarly && mayBeLost && 'full disks lost the cursor of an event id') &&
+      violations.judges('G23 expired cursors', isEarly && mayBeLost && 'full members lost the cursor of an event id') &&
       isEarly
     )
       this.#violate(`is told that its cursor has expired ${awayMs.toFixed(0)} ms after it had caught up or begun`)

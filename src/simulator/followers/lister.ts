@@ -2,7 +2,7 @@
 // `ordered` setting on and off.
 
 import type { Found, ListOptions, ListOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
-import { expectListed } from '../checkers/buckets/listing.ts'
+import { expectListed, isUnchanged } from '../checkers/buckets/listing.ts'
 import { checkOrder, isInRange, staysLive, type Range } from '../checkers/buckets/ordered-listing.ts'
 import { ask } from '../clients/ask.ts'
 import { isTrustedSince } from '../checkers/buckets/following.ts'
@@ -84,8 +84,8 @@ export class Lister {
     if (ending !== 'page' || !world.violations.judges('G22 ordered listings', !isStrict && 'not strict')) return ending
     const isMissing = (key: string): boolean =>
       isInRange(key, range) && !listed.includes(key) && isTrustedSince(world, bucket.name, key, startedAt)
-    for (const { key, writes } of expected)
-      if (key.writes.length === writes && isMissing(key.key)) this.#violate(`lacks ${key.key}, which is live`)
+    for (const { key } of expected.filter(isUnchanged))
+      if (isMissing(key.key)) this.#violate(`lacks ${key.key}, which is live`)
     for (const [at, key] of witnesses.entries()) {
       const first = before[at]
       if (isAtRest && first?.type === 'not-found' && listed.includes(key) && world.disksTrusted)

@@ -27,6 +27,11 @@ export function expectListed(world: World, bucket: string): ListExpectation[] {
   })
 }
 
+/** Whether the expectation still holds. A touch adds no write, but can give a value an expiry. */
+export function isUnchanged({ key, writes }: ListExpectation): boolean {
+  return key.writes.length === writes && key.writes.every((write) => write.ttlMs === null)
+}
+
 function isListedStrictly(world: World, key: KeyHistory): boolean {
   const { r, w, eviction } = key.settings
   const n = primariesOf(world.cluster, key).length
@@ -91,9 +96,7 @@ export function checkListing(
       world.violations.add('listing', `${bucket}/${key} is listed, but no client wrote it`)
   }
   if (!world.violations.judges('listings', isResyncing && 'not strict')) return
-  for (const { key, writes } of expected) {
-    const untouched = key.writes.length === writes && !key.suspended
-    if (untouched && !counts.has(key.key))
+  for (const { key } of expected.filter(isUnchanged))
+    if (!key.suspended && !counts.has(key.key))
       world.violations.add('listing', `${key.name} is live but is not listed through ${host}`)
-  }
 }
