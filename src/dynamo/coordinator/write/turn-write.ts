@@ -83,6 +83,7 @@ export class TurnWrite implements DeliveryOrder {
     this.#storing.add(member)
     this.#unrefused++
     turn.mayBeStored = true
+    turn.sent = request.payload.keyState.versions[0]?.dot
     const done = (answer: WriteAnswer): void => {
       this.#storing.delete(member)
       if (answer.type === 'written') turn.storedAt.push(member)

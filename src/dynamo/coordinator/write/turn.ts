@@ -12,7 +12,7 @@
 // Invariant: a replica is asked for a turn once, so its answer shows the key as it was while it gave that turn.
 
 import { isCancelled } from '../../../core/causality/conditional-tokens.ts'
-import { parseDot } from '../../../core/causality/dot.ts'
+import { type Dot, parseDot } from '../../../core/causality/dot.ts'
 import { type HybridTime, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
 import type { AttemptToken, Version } from '../../../core/causality/version.ts'
 import type { FeatureSupport } from '../../../core/feature-levels.ts'
@@ -66,6 +66,8 @@ export class Turn implements BaseTurn {
   wasRefused = false
   /** Whether a replica may hold the write. */
   mayBeStored = false
+  /** The dot of the write, once it has been sent. */
+  sent: Dot | undefined
   /** The replicas that have stored the write in this turn. */
   readonly storedAt: string[] = []
   readonly #deps: TurnDeps
@@ -255,6 +257,8 @@ export class Turn implements BaseTurn {
     if (bootstrapping && this.#plan.primaries.includes(member)) return false
     if (keyState === null) return evictedUpTo <= latestKnown(read)
     if (keyState === read.keyState) return true
+    // Repair may have brought the write itself. In `lww` only the context then shows a rival that it has displaced.
+    if (this.sent && keyState.seen.isSubsetWith(read.keyState.seen, this.sent)) return true
     return keyState.versions.every(({ dot, timestamp }) => read.keyState.seen.has(dot) || timestamp <= read.evictedUpTo)
   }
 

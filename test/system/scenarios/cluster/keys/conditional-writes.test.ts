@@ -101,6 +101,19 @@ test('a write passes with the third replica if one that has given its turn then 
   resume()
 })
 
+test.for(Object.entries(MODES))(
+  'a write passes with a third replica that repair has given it to (%s)',
+  async ([, bucket]) => {
+    const s = await Scenario.begin({ nodes: 3, bucket })
+    const resume = holdWrites(s.r0, [s.r1])
+    const writing = s.beginPut(s.r0, 'tea', { precondition: ABSENT })
+    await s.until(() => s.records(s.r0) === 1)
+    expect(await s.shows(s.r2, { r: 'all' })).toEqual(['tea'])
+    expect(await s.cluster.time.runToCompletion(writing)).toMatchObject({ type: 'stored' })
+    resume()
+  },
+)
+
 test('a coordinator that is paused between its read and its write leaves no sibling', async () => {
   const s = await Scenario.begin({ nodes: 3 })
   const stalled = s.beginPut(s.r0, 'stalled', { precondition: ABSENT })
