@@ -78,15 +78,19 @@ describe.for(['siblings', 'lww'] as const)('in a bucket of mode %s', (mode) => {
     },
   )
 
-  test('the retry of a create is refused if the replicas may have forgotten its first attempt', async () => {
-    const s = await begin()
-    await s.write(s.r0, 'once', CREATE)
-    await s.delete(s.r1)
-    await s.kill(s.r0, s.r1)
-    await s.restart(s.r0, s.r1)
-    expect(await s.put(s.r2, 'once', { ...CREATE, ...asRetry(s) })).toMatchObject({ type: 'retry-too-old' })
-    expect(await s.shows(s.r1)).toBeNull()
-  })
+  test.for([2, 3])(
+    'the retry of a create is refused if %i replicas have forgotten its first attempt',
+    async (count) => {
+      const s = await begin()
+      await s.write(s.r0, 'once', CREATE)
+      await s.delete(s.r1)
+      const restarted = [s.r0, s.r1, s.r2].slice(0, count)
+      await s.kill(...restarted)
+      await s.restart(...restarted)
+      expect(await s.put(s.r2, 'once', { ...CREATE, ...asRetry(s) })).toMatchObject({ type: 'retry-too-old' })
+      expect(await s.shows(s.r1)).toBeNull()
+    },
+  )
 
   test('the retry of a create passes through a node that has just restarted, if the others remember', async () => {
     const s = await begin()
