@@ -51,8 +51,9 @@ export class Values<T> {
     const relabelled = { ...content, contentType: newest.contentType }
     if (this.#codec === codecOf('bytes')) return relabelled
     try {
-      const [kept, own] = [relabelled, content].map((one) => this.#decodeCopy(predictedSibling(one)))
-      return isDeepStrictEqual(kept, own) ? relabelled : content
+      const withKeptType = this.#decodeCopy(predictedSibling(relabelled))
+      const withOwnType = this.#decodeCopy(predictedSibling(content))
+      return isDeepStrictEqual(withKeptType, withOwnType) ? relabelled : content
     } catch {
       return content
     }

@@ -60,7 +60,7 @@ export async function findOutages(ask: Ask, overview: Overview): Promise<Outages
   return { found, isAnswered, mayHideBuckets: overview.buckets === undefined && !readsAll }
 }
 
-/** Of the partitions of one ring, that which keeps the fewest replicas when one host stops. */
+/** The partition of a ring that keeps the fewest replicas when one host stops. */
 interface WeakestPartition {
   readonly replicas: number
   readonly left: number
