@@ -65,9 +65,15 @@ export interface Operation {
   /** Whether a lease read should wait at the node for another holder. */
   readonly waits?: boolean | undefined
   readonly leaseToken?: string | undefined
+  /** Whether a get only asks if there is a value. Sent alone, it fetches at most `PRESENCE_BYTES_MAX` of each. */
+  readonly isPresenceCheck?: boolean
+  /** Whether a presence check should be sent alone, because a batch would fetch a large value whole. */
+  readonly expectsLargeValue?: boolean
   /** Makes a get wait at the node until the ETag differs from `after`, which is `none` for no value. */
   readonly watch?: { readonly after: string | undefined; readonly waitMs: number }
 }
+
+export const PRESENCE_BYTES_MAX: number = 16 << 10
 
 /** What a lease read adds to its result. */
 export interface LeaseResult {

@@ -95,7 +95,7 @@ export interface Bucket<T> {
   get(key: string, options?: GetOptions): Promise<T | undefined>
   /** Returns an entry also for a key without a value, because its context and receipt still matter. */
   getEntry(key: string, options?: GetOptions): Promise<Entry<T>>
-  /** Returns whether the key has a value, without decoding it. It costs as much as a `get`. */
+  /** Returns whether the key has a value, without decoding it. A large value is usually not downloaded. */
   has(key: string, options?: GetOptions): Promise<boolean>
   /** Returns the values in the order of the keys. */
   getMany(keys: Iterable<string>, options?: CallOptions): Promise<(T | undefined)[]>

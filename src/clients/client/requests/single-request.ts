@@ -26,6 +26,7 @@ import {
   NO_META,
   NO_VALUES,
   type Operation,
+  PRESENCE_BYTES_MAX,
   type Result,
   type StoredSibling,
 } from '../operations.ts'
@@ -115,7 +116,7 @@ export async function sendSingle(
   const json = op === 'increment' ? jsonOf(response) : null
   const sum = isRecord(json) ? integerOf(json['value']) : undefined
   if (op === 'increment' && sum === undefined) return malformed('it has no sum')
-  let values = op === 'get' && status === 200 ? [valueOf(response, isCopy)] : NO_VALUES
+  let values = op === 'get' && hasValue(response) ? [valueOf(response, isCopy)] : NO_VALUES
   if (status === 300) {
     const fetched = await siblingsOf(response, isCopy, (version) => {
       const leftMs = Math.max(1, Math.ceil(deadline - clock.now()))
@@ -143,6 +144,10 @@ export async function sendSingle(
   }
 }
 
+function hasValue({ status }: HttpResponse): boolean {
+  return status === 200 || status === 206
+}
+
 function leaseOf(response: HttpResponse): LeaseResult {
   return {
     token: headerOf(response, 'quorate-lease-token'),
@@ -158,6 +163,8 @@ function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): 
   const options = optionsOf(operation, endpoint)
   for (const { name, header, kind } of givenIn(options))
     if (header !== undefined) headers[header] = headerText(kind, options[name])
+  // A HEAD would lose the body of an error, and a 304 the context. A suffix is the one range that fits every value.
+  if (operation.isPresenceCheck) headers['range'] = `bytes=-${PRESENCE_BYTES_MAX}`
   if (content === undefined) return headers
   const encode = operation.isCopy ? String : encodeHeader
   headers['content-type'] = encode(content.contentType)
@@ -230,7 +237,7 @@ async function siblingsOf(
     if (sibling === null) {
       const fetched = await fetchSibling(String(item['version']))
       if (!fetched.ok) return fetched
-      if (fetched.status !== 200) return fetched.status === 404 ? SIBLING_GONE : failureOfResponse(fetched)
+      if (!hasValue(fetched)) return fetched.status === 404 ? SIBLING_GONE : failureOfResponse(fetched)
       sibling = siblingOf(item, fetched.body, valueOf(fetched, isCopy).meta)
     }
     values.push(sibling)
