@@ -257,7 +257,7 @@ export const SettingsSchema = Type.Object({
   }),
   segmentBytesMax: bytes('largest size of a write-ahead log segment', 64 * MIB, 64 * KIB, 2 * GIB),
   checkpointBytesMin: bytes(
-    'a checkpoint starts when the write-ahead log exceeds both this size and 40% of the live data',
+    'a checkpoint starts when the write-ahead log exceeds both this size, or up to four times as much with large values, and 40% of the live data',
     16 * MIB,
     64 * KIB,
     1024 * GIB,

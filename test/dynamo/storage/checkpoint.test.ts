@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { CrashDisk } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage, keyStateOf } from './fixture.ts'
@@ -30,6 +31,39 @@ describe('checkpoints', () => {
       expect(names.filter((name) => name.startsWith('checkpoint-')).length).toBeLessThanOrEqual(3)
       expect(names.filter((name) => name.endsWith('.tmp'))).toEqual([])
     }
+  })
+
+  const MIN = 256 << 10
+  it.each([
+    { what: 'large entries', bytes: 10_000, factor: 4 },
+    { what: 'medium entries', bytes: 4096, factor: 2 },
+    { what: 'small entries', bytes: 500, factor: 1 },
+    { what: 'large entries on a small disk', bytes: 10_000, factor: 1, capacity: 64 * MIN },
+    { what: 'large entries with a small disk budget', bytes: 10_000, factor: 1, limits: { diskBytesMax: 64 * MIN } },
+    { what: 'large entries with a small memory budget', bytes: 10_000, factor: 1, limits: { bytesMax: 16 * MIN } },
+  ])('start at $factor times the minimum for $what', async ({ bytes, factor, capacity = Infinity, limits }) => {
+    const disk = new CrashDisk()
+    disk.capacity = capacity
+    const storage = await openStorage(disk, { checkpointBytesMin: MIN, ...limits })
+    let walBytesMax = 0
+    for (let i = 0; storage.status.stats.checkpoints < 3; i++) {
+      await storage.synced(storage.putRecord(16, 'b', `k${i % 3}`, Buffer.alloc(bytes, i), []))
+      await setImmediate()
+      walBytesMax = Math.max(walBytesMax, storage.status.stats.walBytes)
+    }
+    expect(walBytesMax / MIN).toBeGreaterThan(0.9 * factor)
+    expect(walBytesMax / MIN).toBeLessThan(1.25 * factor)
+    expect(contentOf(await openStorage(disk.powerCut()))).toBe(contentOf(storage))
+  })
+
+  it('shorten a WAL of large entries once small ones follow', async () => {
+    const storage = await openStorage(new CrashDisk(), { checkpointBytesMin: MIN })
+    const write = (bytes: number): Promise<void> =>
+      storage.synced(storage.putRecord(16, 'b', 'k', Buffer.alloc(bytes), []))
+    while (storage.status.stats.walBytes < 3 * MIN) await write(10_000)
+    expect(storage.status.stats.checkpoints).toBe(0)
+    for (let i = 0; i < MIN / 2048; i++) await write(10)
+    await expect.poll(() => storage.status.stats.walBytes).toBeLessThan(MIN)
   })
 
   it('are not published before the WAL has synced their contents', async () => {

@@ -25,6 +25,12 @@ const WAL_SHARE = 0.4
  * to a file. Recovery reads the WAL, so the memory budget caps its size.
  */
 const WAL_WITH_VALUES = { shareOfValues: 1 / 4, shareOfMemory: 1 / 2 }
+/**
+ * Replay costs more for each entry than for each byte, so a WAL of large entries may be longer, which saves a small
+ * store most of its checkpoints. `checkpointBytesMin` counts once for each `entryBytes` of the average entry, at most
+ * `factorMax` times. The shares of the spare disk space and of the memory budget keep a small node from doing so.
+ */
+const WAL_OF_LARGE_ENTRIES = { entryBytes: 2 << 10, factorMax: 4, shareOfSpare: 1 / 64, shareOfMemory: 1 / 16 }
 /** The segment size as a fraction of the WAL's target size. WAL space is freed one segment at a time. */
 const SEGMENT_SHARE = 1 / 8
 /** A range's size as a fraction of the live data, with bounds. A range is on disk twice while it is replaced. */
@@ -211,7 +217,15 @@ export class CheckpointScheduler {
       memoryBytesMax * WAL_WITH_VALUES.shareOfMemory,
     )
     const wanted = Math.max(checkpointBytesMin, WAL_SHARE * Math.min(this.bytes, this.#liveBytes), forValues)
-    return Math.min(wanted, this.#wasteBytesMax)
+    return Math.min(Math.max(wanted, this.#bytesForLargeEntries), this.#wasteBytesMax)
+  }
+
+  get #bytesForLargeEntries(): number {
+    const { checkpointBytesMin, memoryBytesMax, budget, wal } = this.#options
+    const { entryBytes, factorMax, shareOfSpare, shareOfMemory } = WAL_OF_LARGE_ENTRIES
+    const entries = Math.max(1, wal.lastLsn + 1 - this.#oldest().by.lsn)
+    const factor = Math.min(factorMax, this.walBytes / entries / entryBytes)
+    return Math.min(checkpointBytesMin * factor, budget.spareBytes * shareOfSpare, memoryBytesMax * shareOfMemory)
   }
 
   /** Called after every WAL sync with the number of bytes synced. */
