@@ -20,6 +20,9 @@ import { PackedMemtable } from './memtable/packed-memtable.ts'
 
 const CLOCK_BYTES = { actor: ACTOR_BYTES + 2, interval: 4 }
 
+/** From this size on, buffers are much of the garbage that a write leaves (`space/garbage-allowance.ts`). */
+const LARGE_RECORD_BYTES = 4 << 10
+
 export class StorageState implements EntryTarget {
   readonly memtable: PackedMemtable
   readonly catalog: Map<string, Uint8Array> = new Map()
@@ -27,6 +30,8 @@ export class StorageState implements EntryTarget {
   readonly atLoss: ClocksAtLoss = new ClocksAtLoss()
   /** If set, recovery leaves out the records of the other partitions. */
   loadsRecordsOf: ((partition: PartitionId) => boolean) | null = null
+  /** The size of all large records that have ever been stored. */
+  largeBytesStored = 0
   readonly #clocks = new PartitionMap<DotSet>()
 
   constructor(hints: HintStore, deadBytesMin = 0, largeBytes: number = Infinity) {
@@ -69,6 +74,7 @@ export class StorageState implements EntryTarget {
     lsn: Lsn,
   ): Buffer | Split | null {
     if (record === null) this.memtable.remove(partition, bucket, key)
+    else if (record.length >= LARGE_RECORD_BYTES) this.largeBytesStored += record.length
     const kept = record && this.memtable.put(partition, bucket, key, record, lsn)
     this.#addToClock(partition, received)
     return kept

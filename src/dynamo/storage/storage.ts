@@ -648,14 +648,15 @@ function changeOf(isRemoval: boolean, isNewKey: boolean): RecordChange {
 
 const NO_WAL = { pendingBytes: 0, isOutOfSpace: false }
 
-function memoryBudget(options: StorageOptions, { memtable, hints }: StorageState): MemoryBudget {
+function memoryBudget(options: StorageOptions, state: StorageState): MemoryBudget {
+  const { memtable, hints } = state
   const { bytesMax, clock, logger, processMemory = null, collectGarbage = null, allowGarbage } = options
   // With process sampling, everything outside the memtable is overhead, including hints. Without it, live data and
   // hints are counted.
   const dataBytes = processMemory ? (): number => memtable.memoryBytes : (): number => memtable.totalBytes + hints.bytes
   const allowance = new GarbageAllowance(bytesMax)
   const onSample = (now: number, { resident, heap }: ProcessMemory): void =>
-    allowGarbage?.(allowance.next(now, memtable.tailBytesStored, resident), heap)
+    allowGarbage?.(allowance.next(now, state.largeBytesStored, resident), heap)
   const budget = new MemoryBudget({ bytesMax, dataBytes, processMemory, collectGarbage, onSample })
   budget.refresh(clock.monotonic())
   if (budget.isTooSmall)

@@ -32,7 +32,7 @@ const PUT: fc.Arbitrary<Put> = fc.record({
   key: fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom('', 'k', 'clé\0🔑', '\ufffd')),
   record: fc.option(
     fc
-      .oneof(fc.uint8Array({ maxLength: 12 }), fc.constant(new Uint8Array(9000)), DOT.map(steady))
+      .oneof(fc.uint8Array({ maxLength: 12 }), fc.constant(new Uint8Array(17_000)), DOT.map(steady))
       .map((b) => Buffer.from(b)),
   ),
   received: fc.array(DOT, { maxLength: 3 }),

@@ -2,6 +2,8 @@
 
 import { expect, test } from 'vitest'
 import { GarbageAllowance } from '../../../src/dynamo/storage/space/garbage-allowance.ts'
+import { CLOCK, openStorage } from './fixture.ts'
+import { CrashDisk } from './crash-disk.ts'
 
 const MIB = 1 << 20
 
@@ -25,4 +27,23 @@ test('the allowance shrinks as the process fills, and never leads beyond the bud
     (residentMib, at) => allowance.next(1000 * (at + 1), 10 * MIB * (at + 1), residentMib * MIB) / MIB,
   )
   expect(seen).toEqual([50, 25, 25, 10, 0])
+})
+
+test.each([
+  [1000, false],
+  [10_000, true],
+  [100_000, true],
+])('a storage that is busy with records of %i bytes allows garbage: %s', async (bytes, isAllowed) => {
+  let now = 0
+  let allowedBytes = -1
+  const storage = await openStorage(new CrashDisk(), {
+    clock: { ...CLOCK, monotonic: () => now },
+    processMemory: () => ({ resident: 100 * MIB, heap: 30 * MIB, buffers: 0 }),
+    allowGarbage: (allowance) => (allowedBytes = allowance),
+  })
+  for (let stored = 0; stored < 3 * MIB; stored += bytes) storage.putRecord(16, 'b', 'k', Buffer.alloc(bytes), [])
+  now += 2000
+  await storage.synced(storage.lastLsn)
+  expect(allowedBytes > 0).toBe(isAllowed)
+  await storage.close()
 })

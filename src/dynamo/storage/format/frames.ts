@@ -18,9 +18,9 @@ export const FRAME_MAGIC: Readonly<Record<FrameKind, Buffer>> = {
 
 /**
  * The largest blob that is copied. A larger blob is passed to the disk by reference instead of being copied into the
- * frame.
+ * frame. That takes two more chunks and a new buffer, which cost more than copying a smaller one.
  */
-const BLOB_COPY_BYTES_MAX = 4096
+const BLOB_COPY_BYTES_MAX = 16 << 10
 
 export function saltChecksum(keys: StorageKeys): number {
   return crc32(Buffer.from(keys.salt, 'hex'))

@@ -93,11 +93,6 @@ export class PackedMemtable implements Memtable {
     return this.#arena.bytes + this.#indexBytes + this.#tails.memoryBytes
   }
 
-  /** The size of all large values that have ever been stored. */
-  get tailBytesStored(): number {
-    return this.#tails.addedBytes
-  }
-
   get largestValueBytes(): number {
     const onDisk = 2 ** (32 - Math.clz32(Math.max(1, this.references.lengthMax) - 1))
     return Math.max(TAIL_BYTES_MIN, this.#tails.largestBytes, onDisk)

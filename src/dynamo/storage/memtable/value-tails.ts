@@ -13,8 +13,6 @@ export class Tails {
   bytes = 0
   /** The total size of the buffers that back them. */
   memoryBytes = 0
-  /** The total length of all tails that have ever been added. */
-  addedBytes = 0
   readonly #tails: (Uint8Array | null)[] = []
   readonly #free: number[] = []
   /** Counts the tails by the bit length of their size. The last entry is never 0. */
@@ -33,7 +31,6 @@ export class Tails {
     const number = this.#free.pop() ?? this.#tails.length
     this.#tails[number] = kept
     this.bytes += kept.length
-    this.addedBytes += kept.length
     this.memoryBytes += kept.buffer.byteLength
     this.#count(kept, 1)
     return number

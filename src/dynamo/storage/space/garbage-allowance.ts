@@ -1,9 +1,9 @@
 // Decides how much garbage the process may hold between two major collections while it stores large values.
 //
-// A large value stays in the buffer in which it arrived (`memtable/value-tails.ts`), and requests, send queues and the
-// WAL share that buffer, so only the garbage collector knows when it is free. V8 counts every buffer towards the growth
-// of the old generation, and sizes that growth by the JavaScript heap, which here is small. It would therefore mark the
-// whole heap after every 8 MiB of values. The allowance trades memory for fewer collections.
+// Requests, send queues and the WAL share the buffer of a large value, and the largest values also stay in it
+// (`memtable/value-tails.ts`), so only the garbage collector knows when it is free. V8 counts every buffer towards the
+// growth of the old generation, and sizes that growth by the JavaScript heap, which here is small. It would therefore
+// mark the whole heap after every 8 MiB of values. The allowance trades memory for fewer collections.
 //
 // Invariant: the allowance is only memory that the budget can spare, and a node without large writes has none.
 
