@@ -182,15 +182,17 @@ class Operation implements Work, Call {
   split(): Work[] {
     return (this.items ?? []).map((item, at) => {
       const options = withItem(this.options, item)
+      const request = withItem(this.#request, item)
       const receiver = receiverAt(this.#receiver, at)
-      return new Operation(this.#intake, this.method, this.#requestAt(at), options, undefined, receiver, this.#load)
+      return new Operation(this.#intake, this.method, request, options, undefined, receiver, this.#load)
     })
   }
 
-  /** The request of one item. It has the item's key, for which the outcome's context is sealed. */
-  #requestAt(at = 0): RequestOf<Method> {
+  /** What the result of one item needs of its request: the key for which its context is sealed. */
+  #namedAt(at = 0): RequestOf<Method> {
     const item = this.options.ignoresContext ? undefined : this.items?.[at]
-    return item === undefined ? this.#request : withItem(this.#request, item)
+    const { principal, bucket } = this.#request
+    return item === undefined ? this.#request : { principal, bucket, key: item.key }
   }
 
   /** Updates the retry age and timeout for the time spent waiting. Returns false if the deadline has passed. */
@@ -211,7 +213,7 @@ class Operation implements Work, Call {
     countOutcome(this.#load, outcome)
     const deleted = keysDeletedBy(this.method, this.options, outcome, this.#intake.node)
     if (deleted > 0) this.#intake.countDeleted(this.#request, deleted)
-    this.#receiver.resolve(resultOf(outcome, this.#requestAt(at), this.#intake.deps), at)
+    this.#receiver.resolve(resultOf(outcome, this.#namedAt(at), this.#intake.deps), at)
   }
 
   reject(error: unknown, at?: number): void {

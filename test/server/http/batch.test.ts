@@ -1,12 +1,14 @@
 // POST /v1/batch: the wire format, ordering, and what one bad operation does to the rest.
 
 import type { FastifyInstance } from 'fastify'
+import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { Compile } from 'typebox/compile'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { withoutReferences } from '../../../scripts/harness/openapi.ts'
 import { QuorateError } from '../../../src/errors.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
+import { isoTime } from '../../../src/server/http/responses/iso-time.ts'
 import { AccessControl } from '../../../src/server/service/access-control.ts'
 import { AuditLog } from '../../../src/server/service/audit-log.ts'
 import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
@@ -243,6 +245,59 @@ describe('plain operations', () => {
     }
   })
 
+  test('puts of absent keys share one call, and each has its own outcome', async () => {
+    await batch([put('b')])
+    const sizes = watchCalls()
+    expect(statuses(await batch(KEYS.map((key) => put(key, { ifNoneMatch: '*' }))))).toEqual([201, 412, 201])
+    expect(sizes()).toEqual([3])
+  })
+
+  test.for(['siblings', 'lww', 'atomic'] as const)(
+    'each has the result of a batch of its own: %s',
+    async (conflict) => {
+      const options = fc.constantFrom<Fields>(
+        ...[{}, {}, { ifNoneMatch: '*' }, { ifMatch: '*' }, { context: 'latest' }, { resolve: 'newest' }],
+        ...[{ r: 1 }, { w: 9 }, { timeout: 'soon' }, { expiresAt: 2e12 }, { unknown: 1 }],
+      )
+      const value = fc.constantFrom<Fields>(
+        ...[{ text: 'é' }, { text: 'w', ttl: 5 }, { text: 'x', ttl: 'keep' }, { json: [1] }, { base64: '/w==' }],
+        ...[
+          { text: 'y', meta: { a: 'b' } },
+          { text: 'z'.repeat(5000) },
+          { text: 'v', contentType: '\n' },
+          { text: 1 },
+          {},
+        ],
+      )
+      const operation = fc.record({
+        op: fc.constantFrom('get', 'get', 'put', 'put', 'put', 'delete'),
+        key: fc.constantFrom('a', 'b', 'c', 'd', '..', 7),
+        value,
+        variant: fc.constantFrom(0, 0, 0, 1),
+      })
+      // The dots and revisions differ, because all keys of a node draw them from one counter.
+      const comparable = (results: readonly Fields[]): unknown =>
+        JSON.parse(JSON.stringify(results).replaceAll(/(?:joint|alone)\d+-|[0-9a-f]{16}-\d+/g, ''), (name, field) =>
+          ['context', 'etag', 'version', 'revision'].includes(name) ? typeof field : field,
+        )
+      await node.putBucket('b', { conflict })
+      let runs = 0
+      const batches = fc.array(operation, { minLength: 4, maxLength: 16 })
+      const property = fc.asyncProperty(fc.tuple(options, options), batches, async (variants, drawn) => {
+        const opsFor = (prefix: string): Fields[] =>
+          drawn.map(({ op, key, value: own, variant }) => ({
+            ...{ op, bucket: 'b', key: typeof key === 'string' && key !== '..' ? prefix + key : key },
+            ...variants[variant],
+            ...(op === 'put' && own),
+          }))
+        const alone: Fields[] = []
+        for (const op of opsFor(`alone${++runs}-`)) alone.push(...(await batch([op])))
+        expect(comparable(await batch(opsFor(`joint${runs}-`)))).toEqual(comparable(alone))
+      })
+      await fc.assert(property, { seed: 1, numRuns: 40, endOnFailure: true })
+    },
+  )
+
   test('other options, a bad key or a large value affect no neighbour', async () => {
     const ops = [
       put('a'),
@@ -395,6 +450,14 @@ describe('formats', () => {
     expect((await batch([put('k', { text }), get('k')]))[1]?.['text']).toBe(text)
     expect((await post(Buffer.from('{"ops":["\xff"]}', 'latin1'))).statusCode).toBe(400)
   })
+})
+
+test('the times in results are formatted as by Date', () => {
+  const times = fc.tuple(fc.date({ noInvalidDate: true }), fc.nat(1e9))
+  const property = fc.property(times, ([date, offset]) => {
+    for (const ms of [date.getTime(), 1.8e12 + offset / 8]) expect(isoTime(ms)).toBe(new Date(ms).toISOString())
+  })
+  fc.assert(property, { seed: 1, numRuns: 500 })
 })
 
 test('a batch passes the same guards as a single request', async () => {

@@ -5,6 +5,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Content } from '../../../core/causality/version.ts'
 import { COMBINED_WRITES_MAX } from '../../../core/combined-writes.ts'
+import type { Item } from '../../../core/receiver.ts'
 import { type HandedDownName, OPTION_ROWS } from '../../../support/key-options.ts'
 import { checkNames } from '../../service/checks.ts'
 import { KEY_BYTES_MAX } from '../../service/limits.ts'
@@ -12,7 +13,7 @@ import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../
 import { ENTITY_TAGS_WANTED, parseEntityTags } from '../entity-tags.ts'
 import { refusalOfRejected } from '../errors/failures.ts'
 import { DELETES_WHOLE_KEY } from '../guards/narrowing.ts'
-import { keyPath } from '../requests/key-target.ts'
+import { type KeyParams, keyPath } from '../requests/key-target.ts'
 import { BATCH_TAGS_CHARS_MAX, type HttpLimits } from '../limits.ts'
 import { DATE_TIME } from '../option-values.ts'
 import { HANDED_DOWN, type Option, OPTIONS } from '../options.ts'
@@ -80,12 +81,17 @@ export function readField<T>({ field = '', type }: Option<T>, value: unknown): T
 /** Mutable, so that an operation can add its own fields without copying the request. */
 export type ParsedRequest = { -readonly [K in keyof Omit<PutRequest, 'content'>]: PutRequest[K] }
 
-export function readKeyRequest(fields: Fields, { request, handedDown }: Defaults): ParsedRequest {
-  const bucket = text('bucket', fields['bucket'])
+function readKey(fields: Fields, bucket: string): string {
   const key = text('key', fields['key'])
   // The service checks every name, but a batch must not hold and hash megabytes of them until then.
   const rejection = Math.max(bucket.length, key.length) > KEY_BYTES_MAX ? checkNames(bucket, key) : null
   if (rejection !== null) throw refusalOfRejected(rejection)
+  return key
+}
+
+export function readKeyRequest(fields: Fields, { request, handedDown }: Defaults): ParsedRequest {
+  const bucket = text('bucket', fields['bucket'])
+  const key = readKey(fields, bucket)
   // Not a spread, because adding a write's properties to such a copy is slow.
   const parsed: ParsedRequest = {
     principal: request.principal,
@@ -196,6 +202,38 @@ export function readTouch(fields: Fields, defaults: Defaults, conditions: Incomi
 export function readPut(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): PutRequest {
   const request = readWriteWithTtl(fields, defaults, conditions)
   request.contentEncoding = optionalToken('contentEncoding', fields['contentEncoding'])
+  return Object.assign(request, { content: readContent(fields, defaults, request) })
+}
+
+/** A request as an item of a call. Only its key, value and TTL count. */
+export type RequestItem = KeyRequest & Item
+
+/** The fields that `readItem` reads. */
+export const ITEM_FIELDS: ReadonlySet<string> = new Set([
+  'key',
+  'text',
+  'json',
+  'base64',
+  'bytes',
+  'contentType',
+  'meta',
+  'ttl',
+])
+
+/**
+ * Reads a get or put whose other fields are the same as those of `model`. Returns null if it needs a request of its own
+ * after all, because an item cannot carry its expiry.
+ */
+export function readItem(fields: Fields, defaults: Defaults, model: ParsedRequest): RequestItem | null {
+  const { principal, bucket } = model
+  const key = readKey(fields, bucket)
+  if (!('content' in model)) return { principal, bucket, key }
+  const { ttlMs, expiresAtMs, keepsTtl } = readOwnExpiry(fields) ?? defaults.expiry
+  if (expiresAtMs !== model.expiresAtMs || keepsTtl !== model.keepsTtl) return null
+  return { principal, bucket, key, content: readContent(fields, defaults, { bucket, key }), ttlMs }
+}
+
+function readContent(fields: Fields, defaults: Defaults, name: KeyParams): Content {
   const { json } = fields
   const isJson = json !== undefined && !hasValue(fields)
   if (!isJson && (json ?? null) !== null) throw notOneValue()
@@ -206,8 +244,8 @@ export function readPut(fields: Fields, defaults: Defaults, conditions: Incoming
     bytes: isJson ? readJson(json) : readValue(fields),
   }
   // With `relaxLimits`, the put copies an existing key and must keep its metadata, even if no header could carry it.
-  if (!request.relaxesLimits) requireRoomInHeaders(request, content, defaults.limits.headerBytesMax)
-  return Object.assign(request, { content })
+  if (!defaults.request.relaxesLimits) requireRoomInHeaders(name, content, defaults.limits.headerBytesMax)
+  return content
 }
 
 /**
@@ -223,7 +261,7 @@ const META_LINE_BYTES = 'quorate-meta-: \r\n'.length
 /** The rest of a plain PUT's head, such as its method, Host and Content-Length. */
 const OTHER_HEAD_BYTES = 256
 
-function requireRoomInHeaders({ bucket, key }: KeyRequest, { contentType, meta }: Content, bytesMax: number): void {
+function requireRoomInHeaders({ bucket, key }: KeyParams, { contentType, meta }: Content, bytesMax: number): void {
   let bytes = OTHER_HEAD_BYTES + contentType.length
   for (const [name, value] of meta) bytes += META_LINE_BYTES + name.length + value.length
   // An encoded path takes at most 4 KiB, so it has to be encoded and measured only if the other bytes are many.

@@ -22,8 +22,18 @@ export interface Format {
   /** Parses stored JSON for a result, and keeps its numbers as exact as the format can. */
   readonly parseStored: (json: string) => unknown
   readonly encodeResult: (result: object) => Buffer
+  /** Encodes a result for `encodeResponse`. */
+  readonly encodeListed: (result: object) => Encoded
   /** Joins encoded results into the response body `{"results": […]}`. */
-  readonly encodeResponse: (results: readonly Buffer[]) => Buffer
+  readonly encodeResponse: (results: readonly Encoded[]) => Buffer
+}
+
+/** Short JSON stays text, so that a response needs only one buffer. Longer JSON leaves the heap at once. */
+export type Encoded = Buffer | string
+const TEXT_CHARS_MAX = 1024
+
+function bytesOf(encoded: Encoded): Buffer {
+  return typeof encoded === 'string' ? Buffer.from(encoded) : encoded
 }
 
 const JSON_FORMAT: Format = {
@@ -36,7 +46,14 @@ const JSON_FORMAT: Format = {
   valueField: textOrBase64,
   parseStored: (json): unknown => (INEXACT_NUMBER.test(json) ? parseKeepingDigits(json) : JSON.parse(json)),
   encodeResult: (result) => Buffer.from(JSON.stringify(result)),
-  encodeResponse: (results) => endingInList('{"results":[', results),
+  encodeListed: (result) => {
+    const text = JSON.stringify(result)
+    return text.length <= TEXT_CHARS_MAX ? text : Buffer.from(text)
+  },
+  encodeResponse: (results) =>
+    results.every((result) => typeof result === 'string')
+      ? Buffer.from(`{"results":[${results.join()}]}\n`)
+      : endingInList('{"results":[', results.map(bytesOf)),
 }
 
 /** Matches every number that a round trip through a double may change, such as 1.0, -0 or one with many digits. */
@@ -90,8 +107,9 @@ const MESSAGE_PACK_FORMAT: Format = {
   valueField: (bytes) => ({ bytes }),
   parseStored: (json): unknown => JSON.parse(json, INEXACT_NUMBER.test(json) ? withInt64 : undefined),
   encodeResult: (result) => packr.pack(result),
+  encodeListed: (result) => packr.pack(result),
   encodeResponse: (results) =>
-    Buffer.concat([PACKED_HEAD, Buffer.from([results.length >> 8, results.length & 0xff]), ...results]),
+    Buffer.concat([PACKED_HEAD, Buffer.from([results.length >> 8, results.length & 0xff]), ...results.map(bytesOf)]),
 }
 
 const MESSAGE_PACK_TYPE = /^application\/(?:x-|vnd\.)?msgpack\s*(?:;|$)/i

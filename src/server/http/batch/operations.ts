@@ -1,8 +1,13 @@
 // The operations that a batch can hold. To add one, add an entry to `OPERATIONS`, and its fields to `OPERATION_FIELDS`.
+//
+// Most batches repeat one get or put with other keys and values. Such entries share one `Operation`, so their options are
+// parsed once, and those that start together are the items of one call of the service.
+//
+// Invariant: an entry has the result that it would have had in a batch of its own.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import type { KvService } from '../../service/kv-service.ts'
-import type { GetResult, KeyRequest, RequestOf, ResultOf } from '../../service/requests.ts'
+import { answer, type Receiver } from '../../../core/receiver.ts'
+import type { KeyRequest, LeaseReadRequest, RequestOf, ResultOf } from '../../service/requests.ts'
 import { readAmount } from '../requests/increment.ts'
 import { adviceOnQuorums, nearMissOf } from '../errors/misspellings.ts'
 import { OPTIONS } from '../options.ts'
@@ -13,15 +18,18 @@ import {
   type Defaults,
   FIELD_NAMES,
   hasValue,
+  ITEM_FIELDS,
   type ParsedRequest,
   readConditions,
   readDelete,
   readField,
+  readItem,
   readKeyRequest,
   readPut,
   readTouch,
   readValue,
   readWriteWithTtl,
+  type RequestItem,
 } from './fields.ts'
 import { badField, type Fields, isFields } from '../requests/body-fields.ts'
 import { BATCH_OPERATIONS_MAX } from './limits.ts'
@@ -35,21 +43,21 @@ import {
   problemResult,
   putResult,
   type Result,
-  RESULT_TOO_LARGE,
   touchResult,
   updateResult,
 } from './results.ts'
 
-/** A read that several operations share (`shared-reads.ts`). */
-export type SharedRead = () => Promise<GetResult>
-
 /** Replaces options of a write for one run (`retries.ts`). */
 export type Overrides = Pick<ParsedRequest, 'precondition' | 'expectConflict'>
 
-export interface Operation {
-  readonly request: KeyRequest
-  /** Runs the operation. It must not refer to the decoded fields, so that they can be freed. */
-  readonly run: (service: KvService, scope: BatchScope, shared?: SharedRead, overrides?: Overrides) => Promise<Result>
+/** It must not refer to the decoded fields, so that they can be freed. */
+export interface Operation<Request = KeyRequest, Outcome = unknown> {
+  /** The request of the first entry that has this operation. */
+  readonly request: Request
+  readonly conditions: IncomingHttpHeaders
+  /** `sent` is `request`, with the items or the overrides of this run. */
+  start(scope: BatchScope, sent: Request, receiver: Receiver<Outcome>): void
+  format(scope: BatchScope, asked: Asked, outcome: Outcome): Result
 }
 
 export interface OperationKind {
@@ -67,26 +75,15 @@ export const OPERATIONS: readonly OperationKind[] = [
       const request = readKeyRequest(fields, defaults)
       // An inherited `latest` applies only to the batch's writes.
       if (request.context === 'latest' && fields['context'] !== 'latest') request.context = undefined
-      const asked = { request, conditions: readConditions(fields, defaults) }
+      const conditions = readConditions(fields, defaults)
       const resolves = (readField(OPTIONS.resolve, fields['resolve']) ?? defaults.resolve) !== undefined
       const leaseMs = readField(OPTIONS.lease, fields['lease']) ?? defaults.leaseMs
-      if (leaseMs !== undefined) {
-        // A lease read in a batch does not wait for another holder, because that would delay the whole batch.
-        const leased = { ...request, leaseMs }
-        return {
-          request: leased,
-          run: async (service, scope) => {
-            if (scope.space.isExhausted) return problemResult(RESULT_TOO_LARGE)
-            return leaseReadResult(scope, asked, await service.leaseRead(leased))
-          },
-        }
-      }
+      if (leaseMs !== undefined) return leaseRead({ ...request, leaseMs }, conditions)
       return {
         request,
-        run: async (_service, scope, shared) =>
-          scope.space.isExhausted
-            ? problemResult(RESULT_TOO_LARGE)
-            : getResult(scope, asked, resolves, await (shared?.() ?? scope.calls.call('get', request))),
+        conditions,
+        start: ({ service }, sent, receiver) => service.run('get', sent, receiver),
+        format: (scope, asked, outcome: ResultOf<'get'>) => getResult(scope, asked, resolves, outcome),
       }
     },
   },
@@ -97,23 +94,25 @@ export const OPERATIONS: readonly OperationKind[] = [
   { name: 'update', isWrite: true, parse: parseUpdate },
 ]
 
+/** A lease read in a batch does not wait for another holder, because that would delay the whole batch. */
+function leaseRead(request: LeaseReadRequest, conditions: IncomingHttpHeaders): Operation<LeaseReadRequest> {
+  return {
+    request,
+    conditions,
+    start: ({ service }, sent, receiver) => answer(receiver, service.leaseRead(sent)),
+    format: leaseReadResult,
+  }
+}
+
 function write<M extends 'put' | 'delete' | 'touch' | 'increment'>(
   name: M,
   read: (fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders) => RequestOf<M>,
   format: (scope: BatchScope, asked: Asked, outcome: ResultOf<M>) => Result,
 ): OperationKind {
+  const start: Operation['start'] = ({ service }, sent, receiver) => service.run(name, sent as RequestOf<M>, receiver)
   const parse = (fields: Fields, defaults: Defaults): Operation => {
     const conditions = readConditions(fields, defaults)
-    const request = read(fields, defaults, conditions)
-    return {
-      request,
-      run: async (_service, scope, _shared, overrides) =>
-        format(
-          scope,
-          { request, conditions },
-          await scope.calls.call(name, overrides ? { ...request, ...overrides } : request),
-        ),
-    }
+    return { request: read(fields, defaults, conditions), conditions, start, format }
   }
   return { name, isWrite: true, parse }
 }
@@ -141,17 +140,20 @@ function parseUpdate(fields: Fields, defaults: Defaults): Operation {
   const request = Object.assign(readWriteWithTtl(fields, defaults, conditions), changes)
   return {
     request,
-    run: async (service, scope, _shared, overrides) => {
-      const sent = overrides ? { ...request, ...overrides } : request
-      const outcome = await ('body' in sent ? runUpdate(service, scope.decoder, sent) : service.call('update', sent))
-      return updateResult(scope, { request, conditions }, outcome)
-    },
+    conditions,
+    start: ({ service, decoder }, sent: typeof request, receiver) =>
+      'body' in sent ? answer(receiver, runUpdate(service, decoder, sent)) : service.run('update', sent, receiver),
+    format: updateResult,
   }
 }
 
 export interface ValidEntry {
+  /** Its position in the batch. */
+  readonly index: number
   readonly kind: OperationKind
   readonly operation: Operation
+  /** What the entry does not share with others. For the first entry of an operation, this is the whole request. */
+  readonly item: RequestItem
   /** Whether the operation has no idempotency key of its own. */
   readonly inheritsKey: boolean
 }
@@ -159,7 +161,7 @@ export interface ValidEntry {
 /** `kind` is null if the entry names no known operation. */
 export type Entry =
   | ValidEntry
-  | { readonly kind: OperationKind | null; readonly operation: null; readonly refusal: Result }
+  | { readonly index: number; readonly kind: OperationKind | null; readonly operation: null; readonly refusal: Result }
 
 /** Throws a `Refusal` if the batch as a whole is malformed. A malformed operation only becomes a refused entry. */
 export function parseBatch(body: unknown, defaults: Defaults): readonly Entry[] {
@@ -168,7 +170,8 @@ export function parseBatch(body: unknown, defaults: Defaults): readonly Entry[] 
     const detail = `a batch has at most ${BATCH_OPERATIONS_MAX} operations (got ${ops.length}); split it`
     throw new Refusal('batch-too-large', detail)
   }
-  return ops.map((fields) => parseEntry(fields, defaults))
+  const models: Models = new Map()
+  return ops.map((fields, index) => parseEntry(fields, index, defaults, models))
 }
 
 const BATCH_FIELD_NAMES: ReadonlySet<string> = new Set(['ops'])
@@ -181,20 +184,51 @@ export function operationsOf(body: unknown): readonly unknown[] {
   return ops
 }
 
-function parseEntry(fields: unknown, defaults: Defaults): Entry {
+/** By kind, the latest operation that later entries may share. */
+type Models = Map<OperationKind, { readonly fields: Fields; readonly count: number; readonly operation: Operation }>
+
+function parseEntry(fields: unknown, index: number, defaults: Defaults, models: Models): Entry {
   let kind: OperationKind | null = null
   try {
     if (!isFields(fields)) throw new Refusal('bad-body', `an operation must be an object (got ${quoted(fields)})`)
     const { op } = fields
     kind = OPERATIONS.find(({ name }) => name === op) ?? null
     if (kind === null) throw badField('op', `one of: ${OPERATIONS.map(({ name }) => name).join(', ')}`, op)
+    const inheritsKey = (fields['idempotencyKey'] ?? null) === null
+    const model = models.get(kind)
+    const isAlike = model !== undefined && countEqualOptions(fields, model.fields) === model.count
+    const item = isAlike && readItem(fields, defaults, model.operation.request)
+    if (item) return { index, kind, operation: model.operation, item, inheritsKey }
     refuseUnknown(fields, FIELD_NAMES)
-    return { kind, operation: kind.parse(fields, defaults), inheritsKey: (fields['idempotencyKey'] ?? null) === null }
+    const operation = kind.parse(fields, defaults)
+    const count = suitsOtherKeys(kind, operation.request) ? countEqualOptions(fields, fields) : null
+    if (count !== null) models.set(kind, { fields, count, operation })
+    return { index, kind, operation, item: operation.request, inheritsKey }
   } catch (error) {
     // An error's stack and the excerpts in its message would keep the decoded batch alive, so the result is a copy.
-    if (error instanceof Refusal) return { kind, operation: null, refusal: structuredClone(problemResult(error)) }
+    if (error instanceof Refusal)
+      return { index, kind, operation: null, refusal: structuredClone(problemResult(error)) }
     throw error
   }
+}
+
+/** Counts the fields that are no part of an item. Returns null if `model` lacks one of them, or has another value. */
+function countEqualOptions(fields: Fields, model: Fields): number | null {
+  let count = 0
+  for (const name in fields) {
+    if (ITEM_FIELDS.has(name)) continue
+    if (fields[name] === undefined || fields[name] !== model[name]) return null
+    count++
+  }
+  return count
+}
+
+/** Whether a call may have this request with several items. A token or an entity tag belongs to one key. */
+function suitsOtherKeys({ name }: OperationKind, request: ParsedRequest): boolean {
+  const { context, precondition, idempotencyKey, leaseToken, contentEncoding } = request
+  if ((name !== 'get' && name !== 'put') || 'leaseMs' in request) return false
+  if ((idempotencyKey ?? leaseToken ?? contentEncoding) !== undefined || precondition?.type === 'match') return false
+  return context === undefined || context === 'latest'
 }
 
 const NAME_CHARS_MAX = 80

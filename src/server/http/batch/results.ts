@@ -6,6 +6,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure } from '../../../dynamo/coordinator/operations.ts'
 import { formatDot } from '../../../core/causality/dot.ts'
 import type { NodeApi } from '../../node/node.ts'
+import type { KvService } from '../../service/kv-service.ts'
 import type {
   DeleteResult,
   FoundResult,
@@ -35,7 +36,6 @@ import {
   onlyLive,
   withDots,
 } from '../responses/version-reply.ts'
-import type { PlainCalls } from './plain-calls.ts'
 import type { ResponseSpace } from './response-space.ts'
 import { UPDATED_VALUE_BYTES_MAX } from './limits.ts'
 
@@ -55,7 +55,7 @@ export interface ResultScope {
 
 /** State shared by the operations of one batch. */
 export interface BatchScope extends ResultScope {
-  readonly calls: PlainCalls
+  readonly service: KvService
   readonly decoder: Decoder
 }
 
@@ -144,7 +144,7 @@ function foundResult({ space }: ResultScope, asked: Asked, resolves: boolean, fo
       const { bytes } = version.content
       if (!space.mayFit(bytes.length)) return problemResult(RESULT_TOO_LARGE)
       const result: Result = { status: 200, context, etag, siblingCount }
-      return Object.assign(result, describeVersion(version), space.format.valueField(bytes))
+      return Object.assign(describeVersion(version, result), space.format.valueField(bytes))
     }
     case 'not-modified':
       return { status: 304, context, etag, siblingCount }

@@ -6,7 +6,7 @@
 // batches share. No batch waits for a slot, so slow operations in one batch can reduce the concurrency of another, but
 // never stop it. A batch also has a window, which limits how many of its operations run at once. The window grows with
 // small results and halves with large ones. A batch knows nothing about its values until the first have arrived, so
-// after a large result the next batches start with a small window.
+// it starts with a small window after a large result, and with the full one after a batch without any.
 
 const WINDOW_INITIAL = 64
 const WINDOW_MIN = 4
@@ -17,10 +17,17 @@ const LARGE_BYTES = 64 * 1024
 const RUNNING_BYTES = 256 * 1024 * 1024
 const SLOTS_MAX = 256
 
+export interface Ends<Item> {
+  readonly done: (item: Item) => void
+  /** Rejects the job. No further item starts. */
+  readonly fail: (item: Item, error: unknown) => void
+}
+
 export interface Job<Item> {
-  /** The items of each key, in order. */
+  /** The items of each key, in order. No chain is empty. */
   readonly chains: readonly (readonly Item[])[]
-  readonly run: (item: Item) => Promise<void>
+  /** Starts items of different chains, and never throws. It must end each of them once, with `done` or `fail`. */
+  readonly start: (items: readonly Item[], ends: Ends<Item>) => void
   /** The bytes of all values that the batch has read so far. */
   readonly bytesRead: () => number
   readonly windowInitial?: number
@@ -35,20 +42,20 @@ export class BatchScheduler {
   }
 
   /** Resolves when every item has run. */
-  run<Item>({ chains, run, bytesRead, windowInitial = this.#windowInitial }: Job<Item>): Promise<void> {
+  run<Item>({ chains, start, bytesRead, windowInitial = this.#windowInitial }: Job<Item>): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>()
+    const successors = new Map<Item, Item>()
+    for (const chain of chains)
+      for (let at = 1; at < chain.length; at++) successors.set(chain[at - 1] as Item, chain[at] as Item)
+    /** The items that start next. Their chains count as running. */
+    let due: Item[] = []
     let next = 0
     let running = 0
     let window = windowInitial
     let bytesBefore = bytesRead()
     let hasLarge = false
-    const runChain = async (chain: readonly Item[]): Promise<void> => {
-      try {
-        for (const item of chain) await run(item)
-      } catch (error) {
-        next = chains.length
-        reject(error)
-      }
+    let isFillScheduled = false
+    const endChain = (): void => {
       const bytes = bytesRead() - bytesBefore
       bytesBefore += bytes
       if (bytes <= LARGE_BYTES) window = Math.min(WINDOW_MAX, window + 1)
@@ -58,18 +65,32 @@ export class BatchScheduler {
         hasLarge = true
       }
       if (--running > 0) this.#slots++
-      fill()
+    }
+    const done = (item: Item): void => {
+      const successor = successors.get(item)
+      if (successor === undefined) endChain()
+      else due.push(successor)
+      // Items end in groups, as the replicas answer. The items that replace a group start together.
+      if (!isFillScheduled) void Promise.resolve().then(fill)
+      isFillScheduled = true
+    }
+    const fail = (item: Item, error: unknown): void => {
+      next = chains.length
+      successors.clear()
+      reject(error)
+      done(item)
     }
     const fill = (): void => {
-      while (running === 0 || (running < window && this.#slots > 0)) {
-        const chain = chains[next]
-        if (chain === undefined) break
-        next++
+      isFillScheduled = false
+      const items = due
+      due = []
+      while (next < chains.length && (running === 0 || (running < window && this.#slots > 0))) {
+        items.push(chains[next++]?.[0] as Item)
         if (running++ > 0) this.#slots--
-        void runChain(chain)
       }
-      if (running > 0) return
-      if (!hasLarge) this.#windowInitial = Math.min(WINDOW_INITIAL, 4 * this.#windowInitial)
+      if (items.length > 0) start(items, { done, fail })
+      if (running > 0 || isFillScheduled) return
+      if (!hasLarge) this.#windowInitial = Math.min(WINDOW_MAX, 4 * this.#windowInitial)
       resolve()
     }
     fill()

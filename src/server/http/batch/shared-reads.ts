@@ -2,36 +2,39 @@
 // key run in order, so a batch that reads a hot key a thousand times would otherwise take a thousand round trips. The
 // shared read starts after all of these reads have arrived, so its result is current for each of them.
 
+import { withItem } from '../../../core/receiver.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { GetResult, KeyRequest } from '../../service/requests.ts'
-import type { Entry, SharedRead } from './operations.ts'
+import type { ValidEntry } from './operations.ts'
 
-/** Maps the index of each operation that shares a read to that read, which runs when it is first called. */
+/** A read that runs when it is first called. */
+export type SharedRead = () => Promise<GetResult>
+
+/** Maps each entry that shares a read to that read. */
 export function sharedReads(
   service: KvService,
-  entries: readonly Entry[],
-  chains: Iterable<readonly number[]>,
-): Map<number, SharedRead> {
-  const reads = new Map<number, SharedRead>()
-  const readAt = (index: number | undefined): KeyRequest | undefined => {
-    const entry = index === undefined ? undefined : entries[index]
-    const request = entry?.kind?.name === 'get' ? entry.operation?.request : undefined
-    // Only one of several lease reads may get the token.
-    return request && 'leaseMs' in request ? undefined : request
-  }
+  chains: readonly (readonly ValidEntry[])[],
+): Map<ValidEntry, SharedRead> {
+  const reads = new Map<ValidEntry, SharedRead>()
   for (const chain of chains) {
     for (let from = 0, to = 1; to < chain.length; from = to++) {
-      const request = readAt(chain[from])
+      const request = readOf(chain[from])
       if (request === undefined) continue
-      while (isEqual(request, readAt(chain[to]))) to++
+      while (isEqual(request, readOf(chain[to]))) to++
       const times = to - from
       if (times === 1) continue
       let result: Promise<GetResult> | undefined
       const read: SharedRead = () => (result ??= service.call('get', { ...request, times }))
-      for (const index of chain.slice(from, to)) reads.set(index, read)
+      for (const entry of chain.slice(from, to)) reads.set(entry, read)
     }
   }
   return reads
+}
+
+function readOf(entry: ValidEntry | undefined): KeyRequest | undefined {
+  // Only one of several lease reads may get the token.
+  if (entry?.kind.name !== 'get' || 'leaseMs' in entry.operation.request) return undefined
+  return withItem(entry.operation.request, entry.item)
 }
 
 function isEqual(a: KeyRequest, b: KeyRequest | undefined): boolean {

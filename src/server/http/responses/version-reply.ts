@@ -8,6 +8,7 @@ import { compareByTimestamp, type Content, type Version } from '../../../core/ca
 import { isMetadataName, isMetadataValue } from '../../service/checks.ts'
 import { keyPath } from '../requests/key-target.ts'
 import { SIBLING_LISTING_BYTES_MAX } from '../limits.ts'
+import { isoTime } from './iso-time.ts'
 import type { ReadableDots } from './readable-clock.ts'
 import { WAYS_OUT_OF_SIBLINGS } from '../errors/wording.ts'
 
@@ -98,23 +99,26 @@ interface VersionFields {
 
 const NO_META: VersionFields['meta'] = {}
 
-/** Everything about a version except its value. */
-export function describeVersion({ dot, timestamp, expiresAtMs, content }: LiveVersion): VersionFields {
-  const fields: VersionFields = {
-    version: formatDot(dot),
-    contentType: content.contentType,
-    lastModified: new Date(msFromHybrid(timestamp)).toISOString(),
-    meta: NO_META,
-  }
-  if (expiresAtMs !== null) fields.expires = new Date(expiresAtMs).toISOString()
-  if (content.meta.length === 0) return fields
+/** Adds everything about a version except its value to `head`, which costs less than a copy. */
+export function describeVersion<Head extends object>(
+  { dot, timestamp, expiresAtMs, content }: LiveVersion,
+  head: Head,
+): Head & VersionFields {
+  const described = head as Head & VersionFields
+  const fields: VersionFields = described
+  fields.version = formatDot(dot)
+  fields.contentType = content.contentType
+  fields.lastModified = isoTime(msFromHybrid(timestamp))
+  fields.meta = NO_META
+  if (expiresAtMs !== null) fields.expires = isoTime(expiresAtMs)
+  if (content.meta.length === 0) return described
   fields.meta = Object.fromEntries(userMetaOf(content).map(([name, value]) => [name, textOf(value)]))
   // `meta` cannot distinguish invalid UTF-8 from the text of its Latin-1 characters, so also give it in base64.
   const binary = userMetaOf(content).filter(([, value]) => !isUtf8(Buffer.from(value, 'latin1')))
   if (binary.length > 0) fields.metaBase64 = Object.fromEntries(binary.map(([name, value]) => [name, btoa(value)]))
   const encoding = contentEncodingOf(content)
   if (encoding !== undefined) fields.contentEncoding = encoding
-  return fields
+  return described
 }
 
 export interface ListedSibling extends VersionFields {
@@ -137,12 +141,12 @@ export function describeSiblings(
   let space = bytesMax
   const path = keyPath(bucket, key)
   return versions.map((sibling) => {
-    const fields = describeVersion(sibling)
-    const { version } = fields
+    const version = formatDot(sibling.dot)
+    const fields = describeVersion(sibling, { version, href: `${path}?sibling=${version}` })
     const { bytes } = sibling.content
     const fits = bytes.length <= space
     if (fits) space -= bytes.length
-    return Object.assign({ version, href: `${path}?sibling=${version}` }, fields, fits ? valueField(bytes) : null)
+    return fits ? Object.assign(fields, valueField(bytes)) : fields
   })
 }
 

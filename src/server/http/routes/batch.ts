@@ -3,21 +3,23 @@
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { noteDeletes, noteForAudit } from '../audit.ts'
+import { answer, type Receiver, withItem } from '../../../core/receiver.ts'
 import { HANDED_DOWN_ROWS } from '../../../support/key-options.ts'
 import type { LatencyRecorder } from '../../../support/telemetry/latency.ts'
 import type { NodeApi } from '../../node/node.ts'
 import type { KvService } from '../../service/kv-service.ts'
+import type { KeyRequest } from '../../service/requests.ts'
 import { type Defaults, type ParsedRequest, readDefaultConditions } from '../batch/fields.ts'
-import { type Format, requestFormat, responseFormat } from '../batch/formats.ts'
+import { type Encoded, type Format, requestFormat, responseFormat } from '../batch/formats.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX, TIMED_BATCH_MAX } from '../batch/limits.ts'
-import { type Entry, type Overrides, parseBatch, type SharedRead, type ValidEntry } from '../batch/operations.ts'
-import { PlainCalls } from '../batch/plain-calls.ts'
+import { type Entry, type Operation, type Overrides, parseBatch, type ValidEntry } from '../batch/operations.ts'
+import { callForItems } from '../batch/item-call.ts'
 import { ResponseSpace } from '../batch/response-space.ts'
 import { problemResult, type Result, RESULT_TOO_LARGE, withClock } from '../batch/results.ts'
 import { type Attempt, retriableWrites } from '../batch/retries.ts'
 import type { LowPriorityBatches } from '../batch/low-priority.ts'
-import type { BatchScheduler } from '../batch/scheduler.ts'
-import { sharedReads } from '../batch/shared-reads.ts'
+import type { BatchScheduler, Ends } from '../batch/scheduler.ts'
+import { type SharedRead, sharedReads } from '../batch/shared-reads.ts'
 import type { BodyBudget } from '../requests/body-budget.ts'
 import { EMPTY_BODY, readBody } from '../requests/body.ts'
 import { type Decoder, heapBytesOf } from '../requests/decoder.ts'
@@ -66,6 +68,10 @@ interface BatchRoute {
   Querystring: OptionQuery
 }
 
+/** Entries that have the same operation, and different keys. */
+type Group = [ValidEntry, ...ValidEntry[]]
+type OnResult = (entry: ValidEntry, result: Result) => void
+
 const checkDeleteQuery = deleteQueryCheck(BATCH_SCHEMA)
 
 const NOT_STARTED: Problem = {
@@ -88,81 +94,99 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
     bytes: number,
   ): Promise<Buffer> => {
     const space = new ResponseSpace(format, responses.openFor(reply.raw))
-    const scope = { node, calls: new PlainCalls(service), decoder, space }
+    const scope = { node, service, decoder, space }
     const startBy = arrivedAt + BATCH_START_MS_MAX
-    const hasLowPriority = callerOf(request.raw)?.hasLowPriority === true
+    const caller = callerOf(request.raw)
+    const hasLowPriority = caller?.hasLowPriority === true
     const isTimed = !hasLowPriority && entries.length <= TIMED_BATCH_MAX.operations && bytes <= TIMED_BATCH_MAX.bytes
-    const results = entries.map(() => EMPTY_BODY)
+    const results = entries.map((): Encoded => '')
     const deleted = new Map<string, number>()
-    const finish = (index: number, { kind, operation }: Entry, result: Result): void => {
+    const finish = ({ index, kind, operation }: Entry, result: Result): void => {
       if (kind?.name === 'delete' && operation !== null && Number(result['superseded']) > 0) {
         const { bucket } = operation.request
         deleted.set(bucket, (deleted.get(bucket) ?? 0) + 1)
       }
       if (result.status >= 400 && kind?.isWrite !== false) result['outcome'] ??= 'not-applied'
-      const encoded = format.encodeResult(result)
+      const encoded = format.encodeListed(result)
       const holdsValues = kind?.isWrite === false && (result.status === 200 || result.status === 300)
-      if (holdsValues && !space.take(encoded.length)) {
+      if (holdsValues && !space.take(Buffer.byteLength(encoded))) {
         const tooLarge = problemResult(RESULT_TOO_LARGE)
-        results[index] = format.encodeResult(tooLarge)
+        results[index] = format.encodeListed(tooLarge)
         onResult(kind.name, tooLarge.status)
       } else {
         results[index] = encoded
         onResult(kind?.name ?? 'unknown', result.status)
       }
     }
-    const attempt = async (
-      { kind, operation }: ValidEntry,
-      overrides?: Overrides,
-      read?: SharedRead,
-    ): Promise<Result> => {
+    /** Runs entries that have the same operation, in one call. */
+    const call = (group: Group, end: OnResult, overrides?: Overrides, read?: SharedRead): void => {
+      const [{ kind, operation }] = group
       const startedAt = performance.now()
-      if (startedAt > startBy || reply.raw.destroyed) return problemResult(NOT_STARTED)
-      if (overrides === undefined)
-        ageRetry(operation.request, startedAt - arrivedAt + (callerOf(request.raw)?.pausedMs ?? 0))
-      try {
-        const result = await operation.run(service, scope, read, overrides)
-        return operation.request.explain ? await withClock(result, scope, operation.request) : result
-      } catch (error) {
+      const isLate = startedAt > startBy || reply.raw.destroyed
+      if (isLate || (!kind.isWrite && space.isExhausted))
+        return group.forEach((entry) => end(entry, problemResult(isLate ? NOT_STARTED : RESULT_TOO_LARGE)))
+      if (overrides === undefined) ageRetry(operation.request, startedAt - arrivedAt + (caller?.pausedMs ?? 0))
+      const endTimed: OnResult = (entry, result) => {
+        if (isTimed) deps.latency.observe((performance.now() - startedAt) / 1000)
+        end(entry, result)
+      }
+      const onError = (entry: ValidEntry, error: unknown): void => {
         const result = problemResult(problemOf(error, request))
         if (kind.isWrite && result.status >= 500) result['outcome'] ??= 'unknown'
-        return result
-      } finally {
-        if (isTimed) deps.latency.observe((performance.now() - startedAt) / 1000)
+        endTimed(entry, result)
       }
+      const onOutcome = (entry: ValidEntry, outcome: unknown): void => {
+        const result = operation.format(scope, { request: entry.item, conditions: operation.conditions }, outcome)
+        if (!operation.request.explain) return endTimed(entry, result)
+        withClock(result, scope, entry.item)
+          .then((explained) => endTimed(entry, explained))
+          .catch((error: unknown) => onError(entry, error))
+      }
+      const send = (receiver: Receiver<unknown>): void =>
+        read ? answer(receiver, read()) : operation.start(scope, requestOf(group, overrides), receiver)
+      callForItems(group, send, onOutcome, onError)
     }
+    const attempt: Attempt = (entry, overrides) =>
+      new Promise((resolve) => call([entry], (_entry, result) => resolve(result), overrides))
+
+    for (const entry of entries) if (entry.operation === null) finish(entry, entry.refusal)
+    const chains = chainsOf(entries)
     const retriable = new Map<ValidEntry, Attempt>()
-    const run = async (index: number): Promise<void> => {
-      const entry = entries[index]
-      // As with pipelined requests, what is still waiting when the connection breaks is not carried out.
-      if (entry === undefined || entry.operation === null || reply.raw.destroyed) return
-      // Taken out of the map, so that the value is freed after the last read that shares it.
-      const read = shared.get(index)
-      shared.delete(index)
-      finish(index, entry, await (retriable.get(entry)?.(entry) ?? attempt(entry, undefined, read)))
-    }
-    const chains = new Map<string, number[]>()
-    entries.forEach((entry, index) => {
-      if (entry.operation === null) return finish(index, entry, entry.refusal)
-      const { bucket, key } = entry.operation.request
-      const name = `${bucket.length}:${bucket}${key}`
-      const chain = chains.get(name)
-      if (chain === undefined) chains.set(name, [index])
-      else chain.push(index)
-    })
-    for (const chain of request.raw.headers['idempotency-key'] === undefined ? [] : chains.values()) {
-      const writes = chain.map((index) => entries[index]).filter(isWriteWithKey)
+    for (const chain of request.raw.headers['idempotency-key'] === undefined ? [] : chains) {
+      const writes = chain.filter(isWriteWithKey)
       const bucket = writes[1]?.operation.request.bucket
       if (bucket === undefined) continue
       const conflict = service.validate(bucket, undefined, true) ? null : node.getBucket(bucket).settings.conflict
       const inOrder = retriableWrites(writes, conflict, attempt)
       for (const write of writes) retriable.set(write, inOrder)
     }
-    const shared = sharedReads(service, entries, chains.values())
-    const runChains = (some: readonly number[][]): Promise<void> =>
-      scheduler.run({ chains: some, run, bytesRead: () => space.bytesRead })
-    if (hasLowPriority) await lowPriority.run([...chains.values()], runChains)
-    else await runChains([...chains.values()])
+    const shared = sharedReads(service, chains)
+    const start = (due: readonly ValidEntry[], { done, fail }: Ends<ValidEntry>): void => {
+      // As with pipelined requests, what is still waiting when the connection breaks is not carried out.
+      if (reply.raw.destroyed) return due.forEach(done)
+      const end: OnResult = (entry, result) => {
+        finish(entry, result)
+        done(entry)
+      }
+      const groups = new Map<Operation, Group>()
+      for (const entry of due) {
+        const inOrder = retriable.get(entry)
+        const read = shared.get(entry)
+        if (inOrder !== undefined)
+          inOrder(entry)
+            .then((result) => end(entry, result))
+            .catch((error: unknown) => fail(entry, error))
+        else if (read !== undefined) {
+          // Taken out of the map, so that the value is freed after the last read that shares it.
+          shared.delete(entry)
+          call([entry], end, undefined, read)
+        } else if (!groups.get(entry.operation)?.push(entry)) groups.set(entry.operation, [entry])
+      }
+      for (const group of groups.values()) call(group, end)
+    }
+    const runChains = (some: readonly ValidEntry[][]): Promise<void> =>
+      scheduler.run({ chains: some, start, bytesRead: () => space.bytesRead })
+    await (hasLowPriority ? lowPriority.run(chains, runChains) : runChains(chains))
     noteForAudit(request, { bucket: onlyBucketOf(entries) })
     noteDeletes(request, deleted)
     return format.encodeResponse(results)
@@ -195,7 +219,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       if (request.reserveBody?.(entries.length * BATCH_OPERATION_BYTES) === false) throw bodyBudgetExhausted()
       const format = responseFormat(headers.accept, ofRequest)
       let heapBytes = entries.length * BATCH_OPERATION_BYTES
-      for (const { operation } of entries) if (operation !== null) heapBytes += heapBytesOf(operation.request)
+      for (const entry of entries) if (entry.operation !== null) heapBytes += heapBytesOf(entry.item)
       const body = await decoder.holding(heapBytes, () => execute(request, reply, entries, format, arrivedAt, bytes))
       sendKeyResponse(reply, {
         status: 200,
@@ -215,10 +239,34 @@ function onlyBucketOf(entries: readonly Entry[]): string | undefined {
     : undefined
 }
 
-function isWriteWithKey(entry: Entry | undefined): entry is ValidEntry {
-  if (entry === undefined || entry.operation === null || !entry.kind.isWrite) return false
-  const request: ParsedRequest = entry.operation.request
-  return request.idempotencyKey !== undefined
+/** The valid entries of each key, in order. */
+function chainsOf(entries: readonly Entry[]): ValidEntry[][] {
+  const chains: ValidEntry[][] = []
+  const buckets = new Map<string, Map<string, ValidEntry[]>>()
+  for (const entry of entries) {
+    if (entry.operation === null) continue
+    const { bucket, key } = entry.item
+    let byKey = buckets.get(bucket)
+    if (byKey === undefined) buckets.set(bucket, (byKey = new Map()))
+    let chain = byKey.get(key)
+    if (chain === undefined) {
+      byKey.set(key, (chain = [entry]))
+      chains.push(chain)
+    } else chain.push(entry)
+  }
+  return chains
+}
+
+function requestOf(group: Group, overrides: Overrides | undefined): KeyRequest {
+  const [{ operation, item }] = group
+  const request = item === operation.request ? item : withItem(operation.request, item)
+  if (group.length > 1) return { ...request, items: group.map((entry) => entry.item) }
+  return overrides ? { ...request, ...overrides } : request
+}
+
+function isWriteWithKey({ kind, operation }: ValidEntry): boolean {
+  const request: ParsedRequest = operation.request
+  return kind.isWrite && request.idempotencyKey !== undefined
 }
 
 /** Makes the routes of `app` read their bodies as bytes, within the budget. */

@@ -9,8 +9,8 @@ import type { KvService } from '../../service/kv-service.ts'
 import { OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
 import type { GetResult, ItemState, ListRequest, PageResult } from '../../service/requests.ts'
 import { endingInList } from '../batch/formats.ts'
-import { PlainCalls } from '../batch/plain-calls.ts'
-import type { BatchScheduler } from '../batch/scheduler.ts'
+import { callForItems } from '../batch/item-call.ts'
+import type { BatchScheduler, Ends } from '../batch/scheduler.ts'
 import { NO_ROOM, problemOfFailure, refusalOfRejected } from '../errors/failures.ts'
 import type { Sent } from '../errors/missed-quorums.ts'
 import { itemJson } from '../responses/items.ts'
@@ -29,6 +29,11 @@ export interface ListingValuesDeps {
 
 /** An encoded item, `gone` if the key has lost its value since it was listed, or why it could not be read. */
 type Read = Buffer | 'gone' | Problem
+
+interface ListedKey {
+  readonly key: string
+  readonly index: number
+}
 
 /**
  * How many reads run at once at first. It is low because the values' sizes are not known yet, and a page holds only a
@@ -86,7 +91,6 @@ async function readAll(
 ): Promise<readonly (Read | undefined)[]> {
   const { principal, caller, bucket, r, trace, expectConflict, timeoutMs = OPERATION_TIMEOUT_MS } = request
   const reads: (Read | undefined)[] = []
-  const calls = new PlainCalls(service)
   let bytesRead = 0
   let itemsRead = 0
   let isCut = false
@@ -99,9 +103,14 @@ async function readAll(
     } else if (read !== 'gone') isCut = true
     reads[index] = read
   }
-  const run = async ({ key, index }: { readonly key: string; readonly index: number }): Promise<void> => {
+  const start = (all: readonly ListedKey[], { done, fail }: Ends<ListedKey>): void => {
     const leftMs = beganAtMs + timeoutMs - performance.now()
-    if (index > 0 && (isCut || bytesRead >= PAGE_BYTES_MAX || leftMs <= 0)) return
+    const items: ListedKey[] = []
+    for (const item of all) {
+      if (item.index > 0 && (isCut || bytesRead >= PAGE_BYTES_MAX || leftMs <= 0)) done(item)
+      else items.push(item)
+    }
+    if (items[0] === undefined) return
     // Listing the keys may have used up the time, and the page must still make progress.
     const readMs = Math.ceil(Math.max(leftMs, timeoutMs / 4))
     // The read is not sloppy: a fallback might report that the key has no value, and the key would be skipped.
@@ -109,7 +118,8 @@ async function readAll(
       principal,
       caller,
       bucket,
-      key,
+      key: items[0].key,
+      items,
       r,
       sloppy: false,
       timeoutMs: readMs,
@@ -120,15 +130,19 @@ async function readAll(
       times: 0,
       arrivedBeforeDrain: true,
     }
-    add(key, index, await calls.call('get', options))
+    const onOutcome = (item: ListedKey, outcome: GetResult): void => {
+      add(item.key, item.index, outcome)
+      done(item)
+    }
+    callForItems(items, (receiver) => service.run('get', options, receiver), onOutcome, fail)
   }
-  const chains: { readonly key: string; readonly index: number }[][] = []
+  const chains: ListedKey[][] = []
   for (const [index, key] of keys.entries()) {
     const outcome = agreed?.[index]
     if (!outcome) chains.push([{ key, index }])
     else if (!isCut) add(key, index, outcome)
   }
-  await scheduler.run({ chains, run, bytesRead: () => bytesRead, windowInitial: WINDOW_INITIAL })
+  await scheduler.run({ chains, start, bytesRead: () => bytesRead, windowInitial: WINDOW_INITIAL })
   return reads
 }
 
