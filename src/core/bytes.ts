@@ -155,6 +155,12 @@ export class ByteWriter {
     this.#length = this.#start
   }
 
+  /** The bytes written so far as text, without the cost of a view. */
+  base64url(): string {
+    if (this.#tail !== null) this.#grow(0)
+    return this.#buffer.toString('base64url', this.#start, this.#length)
+  }
+
   take(): Buffer {
     if (this.#tail !== null) this.#grow(0)
     return this.#takeHead()

@@ -79,7 +79,7 @@ const FORMAT_WITH_GENERATION = 4
 export function sealContext(context: CausalContext, bucket: string, key: string, sealer: Sealer): string | null {
   const bytes = encodeToFit(context)
   if (charsOf(bytes) > CONTEXT_TOKEN_MAX) return null
-  const payload = bytes.finish().toString('base64url')
+  const payload = bytes.base64url()
   return payload + sealer.seal(bucket, key, payload)
 }
 
@@ -117,9 +117,11 @@ export function hasContextForm(text: string): boolean {
   return openContext(text, '', '', ANY_SEAL) !== null
 }
 
-/** Pads with zeros to a multiple of three bytes, so that the base64url text needs no padding. */
+const writer = new ByteWriter()
+
+/** Pads with zeros to a multiple of three bytes, so that base64url needs no padding. The next call overwrites the result. */
 function encode(context: CausalContext): ByteWriter {
-  const writer = new ByteWriter(64)
+  writer.begin()
   writer.u8(context.generation ? FORMAT_WITH_GENERATION : FORMAT)
   if (context.generation) writer.varint(context.generation)
   writer.varint(context.timestamp)

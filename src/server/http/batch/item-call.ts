@@ -1,5 +1,4 @@
-// One call of the service for several operations. Their outcomes come by callback, because a promise for each would cost
-// as much as a small read.
+// One call of the service for several operations, without the cost of a promise for each.
 
 import type { Receiver } from '../../../core/receiver.ts'
 
