@@ -277,8 +277,9 @@ describe('plain operations', () => {
       })
       // The dots and revisions differ, because all keys of a node draw them from one counter.
       const comparable = (results: readonly Fields[]): unknown =>
-        JSON.parse(JSON.stringify(results).replaceAll(/(?:joint|alone)\d+-|[0-9a-f]{16}-\d+/g, ''), (name, field) =>
-          ['context', 'etag', 'version', 'revision'].includes(name) ? typeof field : field,
+        JSON.parse(
+          JSON.stringify(results).replaceAll(/(?:joint|alone)\d+-|[0-9a-f]{16}-\d+/g, ''),
+          (name, field: unknown) => (['context', 'etag', 'version', 'revision'].includes(name) ? typeof field : field),
         )
       await node.putBucket('b', { conflict })
       let runs = 0
@@ -452,12 +453,12 @@ describe('formats', () => {
   })
 })
 
-test('the times in results are formatted as by Date', () => {
+test('the times in results are formatted as by Date', async () => {
   const times = fc.tuple(fc.date({ noInvalidDate: true }), fc.nat(1e9))
   const property = fc.property(times, ([date, offset]) => {
     for (const ms of [date.getTime(), 1.8e12 + offset / 8]) expect(isoTime(ms)).toBe(new Date(ms).toISOString())
   })
-  fc.assert(property, { seed: 1, numRuns: 500 })
+  await fc.assert(property, { seed: 1, numRuns: 500 })
 })
 
 test('a batch passes the same guards as a single request', async () => {

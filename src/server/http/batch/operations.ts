@@ -109,7 +109,7 @@ function write<M extends 'put' | 'delete' | 'touch' | 'increment'>(
   read: (fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders) => RequestOf<M>,
   format: (scope: BatchScope, asked: Asked, outcome: ResultOf<M>) => Result,
 ): OperationKind {
-  const start: Operation['start'] = ({ service }, sent, receiver) => service.run(name, sent as RequestOf<M>, receiver)
+  const start: Operation['start'] = ({ service }, sent, receiver) => service.run(name, sent, receiver)
   const parse = (fields: Fields, defaults: Defaults): Operation => {
     const conditions = readConditions(fields, defaults)
     return { request: read(fields, defaults, conditions), conditions, start, format }

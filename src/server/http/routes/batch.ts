@@ -246,13 +246,8 @@ function chainsOf(entries: readonly Entry[]): ValidEntry[][] {
   for (const entry of entries) {
     if (entry.operation === null) continue
     const { bucket, key } = entry.item
-    let byKey = buckets.get(bucket)
-    if (byKey === undefined) buckets.set(bucket, (byKey = new Map()))
-    let chain = byKey.get(key)
-    if (chain === undefined) {
-      byKey.set(key, (chain = [entry]))
-      chains.push(chain)
-    } else chain.push(entry)
+    const chain = buckets.getOrInsertComputed(bucket, () => new Map()).getOrInsert(key, [])
+    if (chain.push(entry) === 1) chains.push(chain)
   }
   return chains
 }
