@@ -34,10 +34,11 @@ export function replicationOf(id: PartitionId): number {
 }
 
 /**
- * Whether the ascending `ids` include this partition's number. A listing in key order names every partition in each
+ * Whether the ascending `ids` include this partition's number. A listing in key order names many partitions in each
  * request, and a `Set` of them would cost more than a small page.
  */
 export function includesPartition(ids: readonly PartitionId[], partition: number): boolean {
+  if (partition < ids.length && partitionOf(ids[partition] as PartitionId) === partition) return true
   let low = 0
   let high = ids.length
   while (low < high) {

@@ -46,6 +46,7 @@ export class Ring {
   readonly #owned = new Map<number, ReadonlyMap<string, readonly number[]>>()
   /** By n. */
   readonly #isSkewed: (boolean | undefined)[] = []
+  readonly #ids: (readonly PartitionId[] | undefined)[] = []
 
   /**
    * `history` has every layout since cluster formation. The last one is current. `orderSwitches` counts the switches
@@ -121,6 +122,11 @@ export class Ring {
   /** The partition of a key in a bucket with replication factor n. */
   partitionIdOf(bucket: string, key: string, n: number): PartitionId {
     return partitionId(partitionOfHash(keyHash(bucket, key), this.partitions), n)
+  }
+
+  /** The ids of all partitions with replication factor n, ascending. */
+  partitionIds(n: number): readonly PartitionId[] {
+    return (this.#ids[n] ??= Array.from({ length: this.partitions }, (_, partition) => partitionId(partition, n)))
   }
 
   /** All primary replicas of the partition, with those that serve reads first. */

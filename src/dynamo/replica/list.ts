@@ -251,23 +251,15 @@ function keysIn(
   { start, end, isDescending }: KeyRange,
   after: string,
 ): IteratorObject<string> {
-  // `from` is inclusive and `to` is exclusive. Each condition can only narrow them.
-  let from = greaterOf(Buffer.from(prefix), Buffer.from(start))
-  let to: Buffer = Buffer.concat([Buffer.from(prefix), ABOVE_ALL])
-  if (end !== null) to = lesserOf(to, Buffer.from(end))
-  if (after !== '') {
-    if (isDescending) to = lesserOf(to, Buffer.from(after))
-    else from = greaterOf(from, Buffer.from(`${after}\0`))
-  }
-  return index.range(from, to, isDescending).map(String)
-}
-
-function greaterOf(a: Buffer, b: Buffer): Buffer {
-  return a.compare(b) >= 0 ? a : b
-}
-
-function lesserOf(a: Buffer, b: Buffer): Buffer {
-  return a.compare(b) <= 0 ? a : b
+  // The greatest of the lower bounds is inclusive, and the least of the upper bounds is exclusive.
+  const lower = [Buffer.from(prefix), Buffer.from(start)]
+  const upper = [Buffer.concat([Buffer.from(prefix), ABOVE_ALL])]
+  if (end !== null) upper.push(Buffer.from(end))
+  if (after !== '' && isDescending) upper.push(Buffer.from(after))
+  if (after !== '' && !isDescending) lower.push(Buffer.from(`${after}\0`))
+  const from = lower.reduce((a, b) => (a.compare(b) >= 0 ? a : b))
+  const to = upper.reduce((a, b) => (a.compare(b) <= 0 ? a : b))
+  return index.range(from, to, isDescending)
 }
 
 /** Lists a range of an ordered bucket. If the bucket's index is being built, waits for it while the budget lasts. */
@@ -292,14 +284,15 @@ async function listRange(deps: ListDeps, request: ScanRequest, range: KeyRange, 
 /** Reads one page in key order. The index has the keys of all partitions, so those of the others are passed over. */
 function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, index: SortedKeys): ScanReply {
   const { memtable, bootstrap, service, clusterView, hybrid, clock } = deps
-  const { bucket, prefix, partitions, after, limit } = request
+  const { bucket, prefix, after, limit } = request
   const { ring, settingsOf } = clusterView()
   const { settings } = settingsOf(bucket)
   const nowMs = msFromHybrid(hybrid.read(clock.now()))
+  const partitions = request.partitions.length > 0 ? request.partitions : ring.partitionIds(settings.n)
   const bootstrapping = bootstrap.bootstrappingAmong(partitions)
   const leavesOut = bootstrapping.length > 0 && !request.salvage
   const wanted = leavesOut ? partitions.filter((partition) => !bootstrap.isBootstrapping(partition)) : partitions
-  const resyncing = wanted.filter((partition) => service.isResyncing(partition, settings))
+  const resyncing = settings.durability === 'memory' ? wanted.filter((id) => service.isResyncing(id, settings)) : []
 
   const candidates = wanted.length === 0 ? [] : keysIn(index, prefix, range, after?.key ?? '')
   const keys: ListedKey[] = []

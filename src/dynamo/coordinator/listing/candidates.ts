@@ -18,13 +18,7 @@ export interface Candidate extends ListPosition {
   line: ExportLine | null
 }
 
-/** The number of replicas that have answered for a partition so far. */
-interface Answers {
-  readonly answered: number
-}
-
 interface FoundKey extends Candidate {
-  readonly partition: Answers
   /** The number of replies that listed the key with this digest and liveness. */
   votes: number
   needsRead: boolean
@@ -43,8 +37,8 @@ export class Candidates {
     return this.#found.length
   }
 
-  /** Adds the sorted keys of one reply. Stops at the first new key whose partition the round no longer reads. */
-  merge(keys: readonly ListedKey[], partitionOf: (key: ListPosition) => Answers | undefined): void {
+  /** Adds the sorted keys of one reply. */
+  merge(keys: readonly ListedKey[]): void {
     const earlier = this.#found
     const merged: FoundKey[] = []
     let next = 0
@@ -58,11 +52,7 @@ export class Candidates {
         addVote(known, listed)
         merged.push(known)
         next++
-        continue
-      }
-      const partition = partitionOf(listed)
-      if (partition === undefined) break
-      merged.push(firstVote(listed, partition))
+      } else merged.push(firstVote(listed))
     }
     this.#found = merged.concat(earlier.slice(next))
   }
@@ -71,11 +61,11 @@ export class Candidates {
     return this.#upTo(end).filter(({ isLive }) => isLive).length
   }
 
-  /** The round's result, in order. `end` is null at the end of the bucket. */
-  finish(end: ListPosition | null): readonly Candidate[] {
+  /** The round's result, in order. `end` is null at the end of the bucket. `answersFor` counts a key's replies. */
+  finish(end: ListPosition | null, answersFor: (key: ListPosition) => number): readonly Candidate[] {
     const candidates = end === null ? this.#found : this.#upTo(end)
     for (const found of candidates) {
-      if (found.votes < found.partition.answered) found.isLive = null
+      if (found.votes < answersFor(found)) found.isLive = null
       if (found.isLive === null || found.needsRead) found.line = null
     }
     return candidates
@@ -86,9 +76,9 @@ export class Candidates {
   }
 }
 
-function firstVote({ hash, key, digest, live, line, needsRead = false }: ListedKey, partition: Answers): FoundKey {
+function firstVote({ hash, key, digest, live, line, needsRead = false }: ListedKey): FoundKey {
   const isLiveAnywhere = live === true
-  return { hash, key, isLive: live, isLiveAnywhere, line: line ?? null, digest, partition, votes: 1, needsRead }
+  return { hash, key, isLive: live, isLiveAnywhere, line: line ?? null, digest, votes: 1, needsRead }
 }
 
 function addVote(known: FoundKey, { digest, live, line, needsRead }: ListedKey): void {

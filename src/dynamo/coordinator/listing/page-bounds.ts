@@ -19,6 +19,11 @@ export function startingPosition(
   return after !== undefined && partitionAt(after, partitions) < to ? after : 'bad-cursor'
 }
 
+/** Nearly always more than the keys in a range that has `mean` on average. Their number has a Poisson distribution. */
+export function withMargin(mean: number): number {
+  return mean + 3 * Math.sqrt(mean) + 4
+}
+
 /** Builds `Page.exported`. `end` is null after the last page. */
 export function exportedOf(
   lines: readonly (ExportLine | null)[],

@@ -55,8 +55,8 @@ export class SortedKeys {
     this.#pages.splice(first + 1, 1)
   }
 
-  /** The keys in [`from`, `to`). They alias the pages, so the set must not change during the iteration. */
-  *range(from: Uint8Array, to: Uint8Array, isDescending: boolean): Generator<Buffer> {
+  /** The keys in [`from`, `to`). The set must not change during the iteration. */
+  *range(from: Uint8Array, to: Uint8Array, isDescending: boolean): Generator<string> {
     const first = this.#pageOf(from)
     const last = this.#pageOf(to)
     for (let done = 0; done <= last - first; done++) {
@@ -66,7 +66,7 @@ export class SortedKeys {
       const starts: number[] = []
       for (let at = number === first ? seek(page, from) : 0; at < end; at = endOf(page, at)) starts.push(at)
       for (const at of isDescending ? starts.reverse() : starts)
-        yield page.buffer.subarray(at + LENGTH_BYTES, endOf(page, at))
+        yield page.buffer.toString('utf8', at + LENGTH_BYTES, endOf(page, at))
     }
   }
 
