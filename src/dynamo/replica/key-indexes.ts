@@ -1,8 +1,11 @@
 // The keys of this node's records in byte order, for each bucket that is `ordered`. An index is not stored: it is built
 // in the background at startup and when the setting is turned on, while it already follows the changes.
 //
-// Invariant: only a complete index is handed out.
+// Invariants: only a complete index is handed out, and a key is marked as deleted only while its record has no value.
 
+import { Split } from '../../core/bytes.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
+import { peekExpiry } from '../../core/causality/record-peeking.ts'
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
 import { type PartitionId, replicationOf } from '../../core/ring/partition.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
@@ -48,20 +51,22 @@ export class KeyIndexes {
     return index.isComplete ? index.keys : null
   }
 
-  /** Adds a key to its bucket's index or removes it. Call it when a record is created or removed. */
-  update(partition: PartitionId, bucket: string, key: string, exists: boolean): void {
+  /** Call it after each change of a record. */
+  update(partition: PartitionId, bucket: string, key: string): void {
     const index = this.#indexes.size === 0 ? undefined : this.#indexes.get(bucket)
     if (index?.n !== replicationOf(partition)) return
-    if (exists) index.keys.add(Buffer.from(key))
+    const entry = this.#memtable.peek(partition, bucket, key)
+    if (entry) index.keys.add(Buffer.from(key), isDeleted(entry.bytes))
     else index.keys.delete(Buffer.from(key))
   }
 
   async #build(bucket: string, index: Index): Promise<void> {
     const memtable = this.#memtable
     let examined = 0
-    const add: RecordTest = (buffer, at, _bytes, bucketOfRecord, keyAt) => {
+    const add: RecordTest = (buffer, at, bytes, bucketOfRecord, keyAt, _hash, hasTail) => {
       examined++
-      if (bucketOfRecord === bucket) index.keys.add(buffer.subarray(keyAt, at))
+      if (bucketOfRecord === bucket)
+        index.keys.add(buffer.subarray(keyAt, at), !hasTail && isDeleted(buffer.subarray(at, at + bytes)))
       return false
     }
     const partitions = memtable.usageOf(bucket).keys === 0 ? [] : memtable.partitions()
@@ -77,4 +82,10 @@ export class KeyIndexes {
     }
     index.isComplete = true
   }
+}
+
+/** Whether the record has no value, not even an expired one. Most records are not decoded to find out. */
+function isDeleted(record: Buffer | Split): boolean {
+  if (record instanceof Split || peekExpiry(record, 0) >= 0) return false
+  return decodeRecord(record).versions.every(({ content }) => content === null)
 }

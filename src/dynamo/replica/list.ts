@@ -250,6 +250,7 @@ function keysIn(
   prefix: string,
   { start, end, isDescending }: KeyRange,
   after: string,
+  omitsDeleted = false,
 ): IteratorObject<string> {
   // The greatest of the lower bounds is inclusive, and the least of the upper bounds is exclusive.
   const lower = [Buffer.from(prefix), Buffer.from(start)]
@@ -259,7 +260,7 @@ function keysIn(
   if (after !== '' && !isDescending) lower.push(Buffer.from(`${after}\0`))
   const from = lower.reduce((a, b) => (a.compare(b) >= 0 ? a : b))
   const to = upper.reduce((a, b) => (a.compare(b) <= 0 ? a : b))
-  return index.range(from, to, isDescending)
+  return index.range(from, to, isDescending, omitsDeleted)
 }
 
 /** Lists a range of an ordered bucket. If the bucket's index is being built, waits for it while the budget lasts. */
@@ -294,7 +295,7 @@ function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, inde
   const wanted = leavesOut ? partitions.filter((partition) => !bootstrap.isBootstrapping(partition)) : partitions
   const resyncing = settings.durability === 'memory' ? wanted.filter((id) => service.isResyncing(id, settings)) : []
 
-  const candidates = wanted.length === 0 ? [] : keysIn(index, prefix, range, after?.key ?? '')
+  const candidates = wanted.length === 0 ? [] : keysIn(index, prefix, range, after?.key ?? '', request.omitsDeleted)
   const keys: ListedKey[] = []
   let end: ListPosition | null = null
   let examined = 0

@@ -1,12 +1,14 @@
 // A replica's listing: where it resumes and ends, what it leaves out, and what may change while it yields.
 
 import { expect, test } from 'vitest'
+import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { HybridClock } from '../../../src/core/causality/hybrid-clock.ts'
 import { partitionId } from '../../../src/core/ring/partition.ts'
 import type { ListPosition, ScanReply, ScanRequest } from '../../../src/support/protocol/listing-messages.ts'
 import { KeyIndexes } from '../../../src/dynamo/replica/key-indexes.ts'
 import { type ListDeps, listKeys, RECORDS_PER_TURN } from '../../../src/dynamo/replica/list.ts'
 import type { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
+import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
 import { A, memoryPrimaries, PARTITIONS, STILL_CLOCK, TURNING_CLOCK, version, write } from './memory-primary.ts'
 
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partitionId(partition, 3))
@@ -26,6 +28,7 @@ async function replicaWith(bucket: string, keys: readonly string[]) {
     const deps: ListDeps = {
       memtable: storage.memtable,
       keyIndexes: new KeyIndexes(storage.memtable, STILL_CLOCK, new AbortController().signal),
+      formats: VALUE_FORMATS,
       bootstrap,
       service: { isResyncing: () => false, synced: (_bucket, found) => Promise.resolve(found) },
       clusterView: () => clusterView,
@@ -91,6 +94,29 @@ test('a bootstrapping partition is named and left out, and a resyncing one is na
   )
   expect(reply).toMatchObject({ end: null, bootstrapping: [ALL[1]], resyncing: [ALL[2], ALL[3]] })
   expect(namesIn(reply)).toEqual(KEYS.filter((key) => partitionOf(key) !== ALL[1]))
+})
+
+test('a range omits deleted keys on request, whether they were deleted before or after the index was built', async () => {
+  const { primary, list, partitionOf } = await replicaWith('b', ['a', 'b', 'c', 'd'])
+  const { storage } = primary
+  const seen = DotSet.empty()
+  let counter = 0
+  while (counter < 8) seen.add({ actor: A, counter: ++counter })
+  const replace = async (key: string, text: string | null): Promise<void> => {
+    const dot = { actor: A, counter: ++counter }
+    await primary.receive({ partition: partitionOf(key), bucket: 'b', key }, write(version(dot, text), seen.clone()))
+    seen.add(dot)
+  }
+  await replace('a', null)
+  await replace('b', null)
+  const keyIndexes = new KeyIndexes(storage.memtable, STILL_CLOCK, new AbortController().signal)
+  keyIndexes.follow(new Map([['b', { n: 3 }]]))
+  storage.onRecord = (partition, bucket, key) => keyIndexes.update(partition, bucket, key)
+  await replace('b', 'again')
+  await replace('c', null)
+  const range = { start: '', end: null, isDescending: false }
+  expect(namesIn(await list({ range }, { keyIndexes }))).toEqual(['a', 'b', 'c', 'd'])
+  expect(namesIn(await list({ range, partitions: [], omitsDeleted: true }, { keyIndexes }))).toEqual(['b', 'd'])
 })
 
 test('a listing under other bucket settings is refused, because it would search the wrong partitions', async () => {

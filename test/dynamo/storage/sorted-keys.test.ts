@@ -23,11 +23,35 @@ test('ranges match a sorted list in both directions, while pages split and merge
         else model.delete(gone)
       }
       const expected = [...model].filter((one) => byBytes(one, from) >= 0 && byBytes(one, to) < 0).sort(byBytes)
-      const range = (isDescending: boolean): string[] =>
-        [...keys.range(Buffer.from(from), Buffer.from(to), isDescending)].map(String)
+      const range = (isDescending: boolean): string[] => [
+        ...keys.range(Buffer.from(from), Buffer.from(to), isDescending),
+      ]
       expect([range(false), range(true).reverse()]).toEqual([expected, expected])
       for (const one of model) keys.delete(Buffer.from(one))
       expect(keys.bytes).toBe(new SortedKeys().bytes)
+    }),
+  )
+})
+
+test('a range without deleted keys matches a sorted list, while runs of keys are marked, restored and removed', async () => {
+  const keyAt = (at: number): Buffer => Buffer.from(String(at).padStart(2, '0').padEnd(700, 'x'))
+  const step = fc.tuple(fc.constantFrom('live', 'deleted', 'deleted', 'gone'), fc.nat(60), fc.nat(30), fc.boolean())
+  await fc.assert(
+    fc.property(fc.array(step, { minLength: 8 }), (steps) => {
+      const [keys, model] = [new SortedKeys(), new Map<string, string>()]
+      for (const [state, from, more, isDescending] of steps) {
+        for (let at = from; at <= from + more; at++) {
+          if (state === 'gone') keys.delete(keyAt(at))
+          else keys.add(keyAt(at), state === 'deleted')
+          model.set(String(keyAt(at)), state)
+        }
+        for (const omitsDeleted of [true, false]) {
+          const states = omitsDeleted ? ['live'] : ['live', 'deleted']
+          const expected = [...model.keys()].filter((one) => states.includes(model.get(one)!)).sort()
+          const found = [...keys.range(Buffer.of(), Buffer.of(0xff), isDescending, omitsDeleted)]
+          expect(isDescending ? found.reverse() : found).toEqual(expected)
+        }
+      }
     }),
   )
 })

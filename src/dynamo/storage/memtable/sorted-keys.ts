@@ -1,14 +1,17 @@
 // A set of keys in byte order, outside the JavaScript heap. It is a list of pages, each of which holds consecutive keys
-// back to back, with a two-byte length before each.
+// back to back, with a two-byte length before each. The length's top bit marks a key as deleted.
 //
 // Invariant: every page but a sole one holds at least one key.
 
 const PAGE_BYTES = 4096
 const LENGTH_BYTES = 2
+const DELETED = 0x8000
 
 interface Page {
   readonly buffer: Buffer
   used: number
+  /** Set once `range` has found only deleted keys here, so that it can pass the page without reading it. */
+  isAllDeleted: boolean
 }
 
 export class SortedKeys {
@@ -18,19 +21,21 @@ export class SortedKeys {
     return this.#pages.length * PAGE_BYTES
   }
 
-  /** Adds a key, which must not be longer than a quarter of a page. */
-  add(key: Uint8Array): void {
+  /** Adds a key or changes its mark. It must not be longer than a quarter of a page. */
+  add(key: Uint8Array, isDeleted = false): void {
     const number = this.#pageOf(key)
     const page = this.#pages[number] as Page
     const at = seek(page, key)
-    if (at < page.used && compareAt(page, at, key) === 0) return
+    const header = key.length | (isDeleted ? DELETED : 0)
+    page.isAllDeleted &&= isDeleted
+    if (at < page.used && compareAt(page, at, key) === 0) return void page.buffer.writeUInt16LE(header, at)
     const size = LENGTH_BYTES + key.length
     if (page.used + size > PAGE_BYTES) {
       this.#split(number)
-      return this.add(key)
+      return this.add(key, isDeleted)
     }
     page.buffer.copyWithin(at + size, at, page.used)
-    page.buffer.writeUInt16LE(key.length, at)
+    page.buffer.writeUInt16LE(header, at)
     page.buffer.set(key, at + LENGTH_BYTES)
     page.used += size
   }
@@ -52,19 +57,23 @@ export class SortedKeys {
     const [left, right] = this.#pages.slice(first, first + 2) as [Page, Page?]
     if (right === undefined || (page.used > 0 && left.used + right.used > PAGE_BYTES / 2)) return
     left.used += right.buffer.copy(left.buffer, left.used, 0, right.used)
+    left.isAllDeleted &&= right.isAllDeleted
     this.#pages.splice(first + 1, 1)
   }
 
   /** The keys in [`from`, `to`). The set must not change during the iteration. */
-  *range(from: Uint8Array, to: Uint8Array, isDescending: boolean): Generator<string> {
+  *range(from: Uint8Array, to: Uint8Array, isDescending: boolean, omitsDeleted = false): Generator<string> {
     const first = this.#pageOf(from)
     const last = this.#pageOf(to)
     for (let done = 0; done <= last - first; done++) {
       const number = isDescending ? last - done : first + done
       const page = this.#pages[number] as Page
+      if (omitsDeleted && page.isAllDeleted) continue
       const end = number === last ? seek(page, to) : page.used
       const starts: number[] = []
-      for (let at = number === first ? seek(page, from) : 0; at < end; at = endOf(page, at)) starts.push(at)
+      for (let at = number === first ? seek(page, from) : 0; at < end; at = endOf(page, at))
+        if (!omitsDeleted || headerAt(page, at) < DELETED) starts.push(at)
+      if (starts.length === 0 && number !== first && number !== last) page.isAllDeleted = true
       for (const at of isDescending ? starts.reverse() : starts)
         yield page.buffer.toString('utf8', at + LENGTH_BYTES, endOf(page, at))
     }
@@ -94,11 +103,15 @@ export class SortedKeys {
 }
 
 function newPage(): Page {
-  return { buffer: Buffer.allocUnsafeSlow(PAGE_BYTES), used: 0 }
+  return { buffer: Buffer.allocUnsafeSlow(PAGE_BYTES), used: 0, isAllDeleted: false }
 }
 
-function endOf({ buffer }: Page, at: number): number {
-  return at + LENGTH_BYTES + ((buffer[at] as number) | ((buffer[at + 1] as number) << 8))
+function headerAt({ buffer }: Page, at: number): number {
+  return (buffer[at] as number) | ((buffer[at + 1] as number) << 8)
+}
+
+function endOf(page: Page, at: number): number {
+  return at + LENGTH_BYTES + (headerAt(page, at) & ~DELETED)
 }
 
 /** The offset of the first key that is not below `key`. */

@@ -49,6 +49,28 @@ test.for(CASES)('the values of a page in %s are what reads return, with a %s rep
   await fc.assert(property, { numRuns: 5, endOnFailure: true })
 })
 
+test.for(['siblings', 'lww', 'set'] as const)(
+  'key order, which omits tombstones, lists the same keys of %s as hash order, with a stale replica',
+  async (conflict) => {
+    const property = fc.property(scene, async (given) => {
+      const changes = [...given.changes, ['k0', 'delete'], ['k1', 'delete'], ['k1', 'write']] as const
+      const s = await withMissedChanges({ conflict, ordered: true, changesSeconds: 3600 }, { ...given, changes })
+      await RETURNS['stale']!(s)
+      const keysIn = async (order?: 'asc'): Promise<readonly string[]> => {
+        const options = { ...STRICT, prefix: '', limit: 100, cursor: null, order }
+        const page = await s.cluster.time.runToCompletion(nodeOf(s.r1).coordinator.list(options))
+        assert(page.type === 'page', page.type)
+        return page.keys
+      }
+      const keys = await keysIn('asc')
+      expect(keys).toContain('k1')
+      expect(keys).not.toContain('k0')
+      expect(keys).toEqual((await keysIn()).toSorted())
+    })
+    await fc.assert(property, { numRuns: 3, endOnFailure: true })
+  },
+)
+
 test('a healthy cluster agrees on every key, also after the bucket was cleared', async () => {
   const s = await begin({ conflict: 'lww' })
   const { time } = s.cluster
