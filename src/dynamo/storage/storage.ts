@@ -94,13 +94,11 @@ export type Damage = Pick<
   'corrupted' | 'straySegment' | 'damageId' | 'hasReadErrors' | 'isEndLost' | 'catalogStatusOf' | 'state'
 >
 
-export type RecordChange = 'created' | 'replaced' | 'removed'
-
 export type RecordListener = (
   partition: PartitionId,
   bucket: string,
   key: string,
-  change: RecordChange,
+  isRemoved: boolean,
   received: readonly Dot[],
 ) => void
 
@@ -408,12 +406,9 @@ export class Storage {
     seen: DotSet | null = null,
     isDeferred = false,
   ): Lsn {
-    const { memtable } = this.#state
-    const keysBefore = memtable.totalKeys
     this.beforeRecord?.(partition, bucket, key)
     const lsn = this.#putRecord(partition, bucket, key, record, received, seen, this.lastLsn + 1, isDeferred)
-    const change = changeOf(record === null, memtable.totalKeys > keysBefore)
-    this.onRecord(partition, bucket, key, change, received)
+    this.onRecord(partition, bucket, key, record === null, received)
     return lsn
   }
 
@@ -639,11 +634,6 @@ export function tryToStore(change: () => void): boolean {
     if (error instanceof QuorateError) return false
     throw error
   }
-}
-
-function changeOf(isRemoval: boolean, isNewKey: boolean): RecordChange {
-  if (isRemoval) return 'removed'
-  return isNewKey ? 'created' : 'replaced'
 }
 
 const NO_WAL = { pendingBytes: 0, isOutOfSpace: false }
