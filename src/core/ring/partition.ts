@@ -11,9 +11,17 @@ export interface KeyName {
   readonly key: string
 }
 
+/** One request needs its key's id several times in a row, and a map must hash each new string. */
+const last = { bucket: '', key: '', id: '0:' }
+
 /** A key for maps and sets, which is unambiguous whatever characters the names contain. */
 export function idOf({ bucket, key }: Pick<KeyName, 'bucket' | 'key'>): string {
-  return `${bucket.length}:${bucket}${key}`
+  if (key !== last.key || bucket !== last.bucket) {
+    last.id = `${bucket.length}:${bucket}${key}`
+    last.bucket = bucket
+    last.key = key
+  }
+  return last.id
 }
 
 /** The greatest replication factor that a bucket can ask for. */

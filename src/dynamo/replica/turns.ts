@@ -56,6 +56,7 @@ const LAPSED_KEYS_MAX = 50_000
 const CLAIMS_MAX = 8
 /** A turn that no other writer wants lapses this much later. */
 const UNWANTED_MS = 60_000
+const SWEEP_INTERVAL_MS = 1000
 const NO_CLAIMS: readonly LapsedClaim[] = []
 
 export class Turns {
@@ -68,6 +69,8 @@ export class Turns {
   readonly #waiting = new Map<string, Set<Waiter>>()
   /** By key, oldest first. */
   readonly #lapsed = new Map<string, Lapses>()
+  /** When to look for unwanted turns again, in monotonic time. */
+  #sweepAt = 0
 
   constructor(clock: Clock, clockBoundMs: number) {
     this.attempts = new StoredAttempts(clock)
@@ -80,10 +83,12 @@ export class Turns {
     if (holdMs === NO_HOLD) return true
     const id = idOf(name)
     const now = this.#clock.monotonic()
-    this.#lapseUnwanted(now)
-    if (this.#heldBy(id, member, timestamp)) return true
-    this.#lapseIfOverdue(id, now)
-    if (this.#held.has(id)) return false
+    if (now >= this.#sweepAt) this.#lapseUnwanted(now)
+    if (this.#held.has(id)) {
+      if (this.#heldBy(id, member, timestamp)) return true
+      this.#lapseIfOverdue(id, now)
+      if (this.#held.has(id)) return false
+    }
     const lapsed = this.#lapsed.get(id)?.timestamp ?? 0
     // A timestamp from a clock that was far ahead must not make the key unwritable.
     const floor = lapsed > timestamp + hybridFromMs(this.#clockBoundMs) ? 0 : lapsed
@@ -129,12 +134,13 @@ export class Turns {
     return held !== undefined && greatestTimestamp(versions) >= held.floor
   }
 
-  /** Ends the turn if the member has it, and gives it to the next request that waits. */
-  end(name: Name, member: string, timestamp: HybridTime): void {
+  /** Ends the turn and gives it to the next request that waits. Returns false if the member does not have it. */
+  end(name: Name, member: string, timestamp: HybridTime): boolean {
     const id = idOf(name)
-    if (!this.#heldBy(id, member, timestamp)) return
+    if (!this.#heldBy(id, member, timestamp)) return false
     this.#held.delete(id)
-    this.#offer(id)
+    if (this.#waiting.size > 0) this.#offer(id)
+    return true
   }
 
   /** Call when the link to the member has closed. Its turns lapse, and its requests wait no longer. */
@@ -156,8 +162,8 @@ export class Turns {
     for (const version of versions) this.attempts.note(version, true)
     const lapses = this.#lapsesOf(name)
     if (lapses !== undefined && timestamp !== PASSED) lapses.claims = NO_CLAIMS
-    this.end(name, member, timestamp)
-    this.#lapseIfOverdue(idOf(name), this.#clock.monotonic())
+    const hasEnded = this.end(name, member, timestamp)
+    if (!hasEnded) this.#lapseIfOverdue(idOf(name), this.#clock.monotonic())
   }
 
   #lapsesOf(name: Name): Lapses | undefined {
@@ -192,6 +198,7 @@ export class Turns {
   }
 
   #lapseUnwanted(now: number): void {
+    this.#sweepAt = now + SWEEP_INTERVAL_MS
     for (const [id, held] of this.#held) {
       if (now < held.lapsesAt + UNWANTED_MS) return
       this.#lapse(id, held)
