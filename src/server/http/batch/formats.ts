@@ -32,6 +32,10 @@ export interface Format {
 export type Encoded = Buffer | string
 const TEXT_CHARS_MAX = 1024
 
+export function encodedJson(json: string): Encoded {
+  return json.length <= TEXT_CHARS_MAX ? json : Buffer.from(json)
+}
+
 function bytesOf(encoded: Encoded): Buffer {
   return typeof encoded === 'string' ? Buffer.from(encoded) : encoded
 }
@@ -46,14 +50,8 @@ const JSON_FORMAT: Format = {
   valueField: textOrBase64,
   parseStored: (json): unknown => (INEXACT_NUMBER.test(json) ? parseKeepingDigits(json) : JSON.parse(json)),
   encodeResult: (result) => Buffer.from(JSON.stringify(result)),
-  encodeListed: (result) => {
-    const text = JSON.stringify(result)
-    return text.length <= TEXT_CHARS_MAX ? text : Buffer.from(text)
-  },
-  encodeResponse: (results) =>
-    results.every((result) => typeof result === 'string')
-      ? Buffer.from(`{"results":[${results.join()}]}\n`)
-      : endingInList('{"results":[', results.map(bytesOf)),
+  encodeListed: (result) => encodedJson(JSON.stringify(result)),
+  encodeResponse: (results) => endingInList('{"results":[', results),
 }
 
 /** Matches every number that a round trip through a double may change, such as 1.0, -0 or one with many digits. */
@@ -132,11 +130,12 @@ export function responseFormat(accept: string | undefined, ofRequest: Format): F
 const COMMA = Buffer.from(',')
 
 /** A JSON object whose last member is a list of encoded items. `head` ends with the list's opening bracket. */
-export function endingInList(head: string, items: readonly Buffer[]): Buffer {
+export function endingInList(head: string, items: readonly Encoded[]): Buffer {
+  if (items.every((item) => typeof item === 'string')) return Buffer.from(`${head}${items.join()}]}\n`)
   const parts: Buffer[] = [Buffer.from(head)]
   for (const item of items) {
     if (parts.length > 1) parts.push(COMMA)
-    parts.push(item)
+    parts.push(bytesOf(item))
   }
   parts.push(Buffer.from(']}\n'))
   return Buffer.concat(parts)

@@ -8,7 +8,7 @@
 import type { KvService } from '../../service/kv-service.ts'
 import { OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
 import type { GetResult, ItemState, ListRequest, PageResult } from '../../service/requests.ts'
-import { endingInList } from '../batch/formats.ts'
+import { type Encoded, encodedJson, endingInList } from '../batch/formats.ts'
 import { callForItems } from '../batch/item-call.ts'
 import type { BatchScheduler, Ends } from '../batch/scheduler.ts'
 import { NO_ROOM, problemOfFailure, refusalOfRejected } from '../errors/failures.ts'
@@ -27,8 +27,12 @@ export interface ListingValuesDeps {
   readonly sent: Sent
 }
 
-/** An encoded item, `gone` if the key has lost its value since it was listed, or why it could not be read. */
-type Read = Buffer | 'gone' | Problem
+/** An encoded item, null if the key has lost its value since it was listed, or why it could not be read. */
+type Read = Encoded | null | Problem
+
+function isItem(read: Read | undefined): read is Encoded {
+  return typeof read === 'string' || Buffer.isBuffer(read)
+}
 
 interface ListedKey {
   readonly key: string
@@ -96,11 +100,12 @@ async function readAll(
   let isCut = false
   const add = (key: string, index: number, outcome: GetResult): void => {
     let read = itemOf(bucket, key, outcome, sent)
-    if (Buffer.isBuffer(read) && !reserve(read.length)) read = NO_ROOM
-    if (Buffer.isBuffer(read)) {
-      bytesRead += read.length
+    const bytes = isItem(read) ? Buffer.byteLength(read) : 0
+    if (isItem(read) && !reserve(bytes)) read = NO_ROOM
+    if (isItem(read)) {
+      bytesRead += bytes
       if (!expect(Math.min(PAGE_BYTES_MAX, Math.ceil(bytesRead / ++itemsRead) * keys.length))) isCut = true
-    } else if (read !== 'gone') isCut = true
+    } else if (read !== null) isCut = true
     reads[index] = read
   }
   const start = (all: readonly ListedKey[], { done, fail }: Ends<ListedKey>): void => {
@@ -150,16 +155,16 @@ function bodyOf(request: ListRequest, page: PageResult, reads: readonly (Read | 
   const { partial } = page
   const flags = flagsOf(page)
   const keys: string[] = []
-  const items: Buffer[] = []
+  const items: Encoded[] = []
   let bytes = 0
   for (const [index, key] of page.keys.entries()) {
     const read = reads[index]
-    if (read === 'gone') continue
-    if (Buffer.isBuffer(read) && (items.length === 0 || bytes + read.length <= PAGE_BYTES_MAX)) {
+    if (read === null) continue
+    if (isItem(read)) bytes += Buffer.byteLength(read)
+    if (isItem(read) && (items.length === 0 || bytes <= PAGE_BYTES_MAX)) {
       keys.push(key)
       items.push(read)
-      bytes += read.length
-    } else if (index === 0 && read !== undefined && !Buffer.isBuffer(read)) {
+    } else if (index === 0 && read !== undefined && !isItem(read)) {
       const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursorAfter?.(0), partial }
       return { ...read, fields: { ...read.fields, ...position } }
     } else return encodePage({ keys, cursor: page.cursorAfter?.(index - 1), more: true, ...flags }, items)
@@ -169,12 +174,12 @@ function bodyOf(request: ListRequest, page: PageResult, reads: readonly (Read | 
 
 function itemOf(bucket: string, key: string, outcome: GetResult, sent: Sent): Read {
   // A key that was listed a moment ago has been deleted, and not lost.
-  if (outcome.type === 'not-found' || (outcome.type === 'value-lost' && outcome.isAbsent)) return 'gone'
+  if (outcome.type === 'not-found' || (outcome.type === 'value-lost' && outcome.isAbsent)) return null
   if (outcome.type === 'rejected') return refusalOfRejected(outcome)
   if (outcome.type !== 'found') return problemOfFailure(outcome, sent)
-  return Buffer.from(itemJson(bucket, key, outcome))
+  return encodedJson(itemJson(bucket, key, outcome))
 }
 
-function encodePage(fields: object, items: readonly Buffer[]): Buffer {
+function encodePage(fields: object, items: readonly Encoded[]): Buffer {
   return endingInList(`${JSON.stringify(fields).slice(0, -1)},"items":[`, items)
 }
