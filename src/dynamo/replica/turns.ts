@@ -84,11 +84,9 @@ export class Turns {
     const id = idOf(name)
     const now = this.#clock.monotonic()
     if (now >= this.#sweepAt) this.#lapseUnwanted(now)
-    if (this.#held.has(id)) {
-      if (this.#heldBy(id, member, timestamp)) return true
-      this.#lapseIfOverdue(id, now)
-      if (this.#held.has(id)) return false
-    }
+    if (this.#heldBy(id, member, timestamp)) return true
+    this.#lapseIfOverdue(id, now)
+    if (this.#held.has(id)) return false
     const lapsed = this.#lapsed.get(id)?.timestamp ?? 0
     // A timestamp from a clock that was far ahead must not make the key unwritable.
     const floor = lapsed > timestamp + hybridFromMs(this.#clockBoundMs) ? 0 : lapsed
@@ -134,13 +132,12 @@ export class Turns {
     return held !== undefined && greatestTimestamp(versions) >= held.floor
   }
 
-  /** Ends the turn and gives it to the next request that waits. Returns false if the member does not have it. */
-  end(name: Name, member: string, timestamp: HybridTime): boolean {
+  /** Ends the turn if the member has it, and gives it to the next request that waits. */
+  end(name: Name, member: string, timestamp: HybridTime): void {
     const id = idOf(name)
-    if (!this.#heldBy(id, member, timestamp)) return false
+    if (!this.#heldBy(id, member, timestamp)) return
     this.#held.delete(id)
-    if (this.#waiting.size > 0) this.#offer(id)
-    return true
+    this.#offer(id)
   }
 
   /** Call when the link to the member has closed. Its turns lapse, and its requests wait no longer. */
@@ -162,8 +159,8 @@ export class Turns {
     for (const version of versions) this.attempts.note(version, true)
     const lapses = this.#lapsesOf(name)
     if (lapses !== undefined && timestamp !== PASSED) lapses.claims = NO_CLAIMS
-    const hasEnded = this.end(name, member, timestamp)
-    if (!hasEnded) this.#lapseIfOverdue(idOf(name), this.#clock.monotonic())
+    this.end(name, member, timestamp)
+    this.#lapseIfOverdue(idOf(name), this.#clock.monotonic())
   }
 
   #lapsesOf(name: Name): Lapses | undefined {

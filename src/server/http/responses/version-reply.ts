@@ -73,7 +73,7 @@ export function addVersionHeaders(
   dots?: ReadableDots,
 ): void {
   addVersionId(headers, dot, dots)
-  if (expiresAtMs !== null) headers.push('quorate-expires', new Date(expiresAtMs).toISOString())
+  if (expiresAtMs !== null) headers.push('quorate-expires', isoTime(expiresAtMs))
   for (const [name, value] of content.meta) {
     if (!isMetadataName(name) || !isMetadataValue(value))
       throw new TypeError('stored metadata is not valid in a header')

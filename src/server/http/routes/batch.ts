@@ -109,14 +109,9 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       if (result.status >= 400 && kind?.isWrite !== false) result['outcome'] ??= 'not-applied'
       const encoded = format.encodeListed(result)
       const holdsValues = kind?.isWrite === false && (result.status === 200 || result.status === 300)
-      if (holdsValues && !space.take(Buffer.byteLength(encoded))) {
-        const tooLarge = problemResult(RESULT_TOO_LARGE)
-        results[index] = format.encodeListed(tooLarge)
-        onResult(kind.name, tooLarge.status)
-      } else {
-        results[index] = encoded
-        onResult(kind?.name ?? 'unknown', result.status)
-      }
+      const refusal = holdsValues && !space.take(Buffer.byteLength(encoded)) ? problemResult(RESULT_TOO_LARGE) : null
+      results[index] = refusal ? format.encodeListed(refusal) : encoded
+      onResult(kind?.name ?? 'unknown', (refusal ?? result).status)
     }
     /** Runs entries that have the same operation, in one call. */
     const call = (group: Group, end: OnResult, overrides?: Overrides, read?: SharedRead): void => {
@@ -187,7 +182,8 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
     const runChains = (some: readonly ValidEntry[][]): Promise<void> =>
       scheduler.run({ chains: some, start, bytesRead: () => space.bytesRead })
     await (hasLowPriority ? lowPriority.run(chains, runChains) : runChains(chains))
-    noteForAudit(request, { bucket: onlyBucketOf(entries) })
+    const buckets = bucketsOf(entries)
+    noteForAudit(request, { bucket: buckets.length === 1 ? buckets[0] : undefined })
     noteDeletes(request, deleted)
     return format.encodeResponse(results)
   }
@@ -212,9 +208,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       if (entries.some(({ kind }) => kind?.name === 'delete')) checkDeleteQuery(request)
       // The refusal reveals a bucket's N, which needs read access.
       refuseOtherN(node, request, ({ principal }) =>
-        entries
-          .flatMap(({ operation }) => operation?.request.bucket ?? [])
-          .filter((bucket) => service.access.allows(principal, 'read', bucket)),
+        bucketsOf(entries).filter((bucket) => service.access.allows(principal, 'read', bucket)),
       )
       if (request.reserveBody?.(entries.length * BATCH_OPERATION_BYTES) === false) throw bodyBudgetExhausted()
       const format = responseFormat(headers.accept, ofRequest)
@@ -231,12 +225,9 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
   )
 }
 
-/** The bucket of all valid operations, or undefined if they have several. */
-function onlyBucketOf(entries: readonly Entry[]): string | undefined {
-  const bucket = entries.find(({ operation }) => operation !== null)?.operation?.request.bucket
-  return entries.every(({ operation }) => operation === null || operation.request.bucket === bucket)
-    ? bucket
-    : undefined
+/** The buckets of the valid operations. */
+function bucketsOf(entries: readonly Entry[]): string[] {
+  return [...new Set(entries.map(({ operation }) => operation?.request.bucket))].filter((name) => name !== undefined)
 }
 
 /** The valid entries of each key, in order. */
