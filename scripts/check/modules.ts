@@ -187,7 +187,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   console: {
     values: ['key-options'],
     types: ['schemas', 'client'],
-    files: [BUCKET_SETTINGS, 'src/core/membership/setting-texts.ts'],
+    files: [BUCKET_SETTINGS, 'src/core/membership/setting-texts.ts', 'src/support/config/units.ts'],
     packages: ['preact', 'uplot', 'structured-headers'],
     nodeModules: false,
   },

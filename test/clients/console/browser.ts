@@ -50,6 +50,17 @@ export function shows(page: Page, text: string | RegExp): Promise<void> {
   return page.getByText(text).filter({ visible: true }).first().waitFor()
 }
 
+/** Lets the node carry out the page's next request with this method, and drops its answer. */
+export async function loseAnswer(page: Page, method: string): Promise<void> {
+  let isLost = false
+  await page.route('**/v1/{kv,buckets}/**', async (route) => {
+    if (isLost || route.request().method() !== method) return route.fallback()
+    isLost = true
+    await route.fetch()
+    await route.abort()
+  })
+}
+
 /** Clears the incidents, so that one does not fail the tests that follow. */
 export function assertNoIncidents({ incidents }: Tab): void {
   assert.deepEqual(incidents.splice(0), [])

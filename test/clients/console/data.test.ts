@@ -1,6 +1,6 @@
 // The Data screen, tokens and the API reference, in a real browser against a real node.
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
@@ -14,6 +14,7 @@ import {
   assertNoIncidents,
   HAS_CHROMIUM,
   inChromium,
+  loseAnswer,
   openTab,
   press,
   shows,
@@ -21,6 +22,7 @@ import {
   TEST_MS,
   WAIT_MS,
 } from './browser.ts'
+import { startPrefixProxy } from './prefix-proxy.ts'
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const LATEST = { 'quorate-context': 'latest' }
@@ -51,16 +53,32 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await press(page, 'Save')
     await page.getByRole('button', { name: 'Edit', exact: true }).waitFor()
   }
-
-  beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'quorate-console-'))
-    const entries = Object.entries(SCOPES).map(([name, scopes]) => ({
+  const configure = (bucket: string, settings: object): Promise<Response> =>
+    api('PUT', `buckets/${bucket}`, JSON.stringify(settings), JSON_TYPE)
+  const jsonAt = async (path: string): Promise<unknown> => (await api('GET', path)).json()
+  const expiryAt = async (path: string): Promise<string | null> =>
+    (await api('HEAD', path)).headers.get('quorate-expires')
+  const deleteKey = async (): Promise<void> => {
+    await press(page, 'Delete…')
+    await press(page, 'Delete key')
+  }
+  const reports = (text: string): Promise<void> => page.getByRole('status').getByText(text, { exact: true }).waitFor()
+  const alerts = (): Promise<string[]> => page.getByRole('alert').allInnerTexts()
+  /** Each token is its own name. */
+  const writeTokens = (more: Record<string, string[]> = {}): void => {
+    const entries = Object.entries({ ...SCOPES, ...more }).map(([name, scopes]) => ({
       name,
       scopes,
       hash: hashToken(name),
       createdAt: null,
     }))
-    writeFileSync(join(folder, 'tokens'), formatAuthFile(entries), { mode: 0o600 })
+    writeFileSync(join(folder, 'next'), formatAuthFile(entries), { mode: 0o600 })
+    renameSync(join(folder, 'next'), join(folder, 'tokens'))
+  }
+
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), 'quorate-console-'))
+    writeTokens({ first: ['write:drafts'], second: ['write:drafts'], boss: ['admin'] })
     const args = [
       '--auth-file',
       join(folder, 'tokens'),
@@ -217,6 +235,12 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await press(page, 'Save')
     await shows(page, 'The key has changed since you read it')
     await press(page, 'Cancel')
+    await press(page, 'Keep editing')
+    expect(await editor().inputValue()).toBe('01')
+    await press(page, 'Cancel')
+    await press(page, 'Discard')
+    await editor().waitFor({ state: 'detached' })
+    expect(await alerts()).toEqual([])
     await shows(page, 'from elsewhere')
     await press(page, 'Delete…')
     await press(page, 'Delete key')
@@ -258,6 +282,257 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await page.getByLabel('Value, as JSON').fill('12345678901234567890')
     await press(page, 'Set')
     await shows(page, '12345678901234567890')
+  })
+
+  test.for([
+    ['set', { add: ['seen'] }, { add: ['late'] }, ['late']],
+    ['map', { set: { seen: 1 } }, { set: { late: 2 } }, { late: 2 }],
+  ] as const)('a delete of a %s spares what was added meanwhile', async ([conflict, seen, late, value]) => {
+    await configure(conflict, { conflict })
+    await api('POST', `kv/${conflict}/spared/update`, JSON.stringify(seen))
+    await open(conflict, 'spared')
+    await page.getByRole('button', { name: 'Remove seen' }).waitFor()
+    await api('POST', `kv/${conflict}/spared/update`, JSON.stringify(late))
+    await deleteKey()
+    await shows(page, 'wrote meanwhile remains')
+    expect(await jsonAt(`kv/${conflict}/spared`)).toEqual({ value })
+    await deleteKey()
+    await reports('Deleted')
+  })
+
+  test('the removal of a field spares a value that was written meanwhile', async () => {
+    await configure('map', { conflict: 'map' })
+    await api('POST', 'kv/map/field/update', '{"set":{"city":"Oslo"}}')
+    await open('map', 'field')
+    await shows(page, 'Oslo')
+    await api('POST', 'kv/map/field/update', '{"set":{"city":"Rome"}}')
+    await press(page, 'Remove city')
+    await shows(page, 'since you read it, so it remains')
+    expect(await jsonAt('kv/map/field')).toEqual({ value: { city: 'Rome' } })
+    await press(page, 'Remove city')
+    await shows(page, '0 fields')
+  })
+
+  test('a counter that has changed is deleted only if the user insists', async () => {
+    await configure('counter', { conflict: 'counter' })
+    const count = (): Promise<Response> => api('POST', 'kv/counter/busy/increment', '{"by":5}')
+    await count()
+    await open('counter', 'busy')
+    await page.locator('output', { hasText: '5' }).waitFor()
+    await count()
+    await deleteKey()
+    await shows(page, 'so nothing was deleted')
+    expect(await jsonAt('kv/counter/busy')).toEqual({ value: 10 })
+    await count()
+    await press(page, 'Delete it, whatever it has counted')
+    await reports('Deleted')
+    await press(page, 'Add')
+    await deleteKey()
+    await reports('Deleted')
+    expect((await api('GET', 'kv/counter/busy')).status).toBe(404)
+  })
+
+  test.for([
+    ['lww', '1h', '7d'],
+    ['lww', 'none', '7d'],
+    ...(IS_RELEASE ? [['atomic', '1h', 'none'] as const] : []),
+  ] as const)('a save in an %s bucket keeps a touch from %s to %s', async ([conflict, before, after]) => {
+    await configure(conflict, { conflict })
+    const path = `kv/${conflict}/touched-${before}`
+    await api('PUT', `${path}?ttl=${before}`, 'old')
+    await open(conflict, `touched-${before}`)
+    await press(page, 'Edit')
+    await editor().fill('new')
+    expect((await api('POST', `${path}/touch?ttl=${after}`)).status).toBe(204)
+    const touched = await expiryAt(path)
+    await save()
+    expect([await (await api('GET', path)).text(), await expiryAt(path)]).toEqual(['new', touched])
+  })
+
+  test('a save takes the present expiry where the node cannot keep it', async () => {
+    const daysLeft = async (path: string): Promise<number> =>
+      Math.round((Date.parse((await expiryAt(path)) ?? '') - Date.now()) / 86_400_000)
+    await api('PUT', 'kv/carts/renewed?ttl=1h', 'old')
+    await open('carts', 'renewed')
+    await press(page, 'Edit')
+    await api('PUT', 'kv/carts/renewed?ttl=7d', 'old', LATEST)
+    await press(page, 'Read again')
+    await press(page, 'Let my change replace it')
+    await save()
+    expect(await daysLeft('kv/carts/renewed')).toBe(7)
+
+    // This is the answer of a member of 0.11.0.
+    await using _route = await page.route('**/v1/kv/lww/older*', (route) =>
+      route.request().headers()['quorate-ttl'] === 'keep'
+        ? route.fulfill({ status: 400, json: { code: 'bad-header', detail: 'quorate-ttl must be from 1 ms' } })
+        : route.fallback(),
+    )
+    await configure('lww', { conflict: 'lww' })
+    await api('PUT', 'kv/lww/older?ttl=1h', 'old')
+    await open('lww', 'older')
+    await press(page, 'Edit')
+    await api('POST', 'kv/lww/older/touch?ttl=7d')
+    await save()
+    expect(await daysLeft('kv/lww/older')).toBe(7)
+  })
+
+  test('a file brings its own content type, and an undo brings the earlier one back', async () => {
+    await api('PUT', 'kv/files/logo', '{}', JSON_TYPE)
+    await open('files', 'logo')
+    await press(page, 'Edit')
+    const file = { name: 'logo.png', mimeType: 'image/png', buffer: Buffer.from('png') }
+    await page.getByLabel('Use a file').setInputFiles(file)
+    await press(page, 'Undo')
+    expect(await page.getByLabel('Content type').inputValue()).toBe('application/json')
+    await page.getByLabel('Use a file').setInputFiles(file)
+    await save()
+    expect((await api('HEAD', 'kv/files/logo')).headers.get('content-type')).toBe('image/png')
+  })
+
+  test('only the result of the latest action is shown', async () => {
+    await configure('lww', { conflict: 'lww' })
+    await api('PUT', 'kv/lww/latest', 'old')
+    await open('lww', 'latest')
+    await press(page, 'Delete…')
+    await api('PUT', 'kv/lww/latest', 'theirs')
+    await press(page, 'Delete key')
+    await shows(page, 'so nothing was deleted')
+    await press(page, 'Edit')
+    await save()
+    await reports('Saved')
+    expect(await alerts()).toEqual([])
+    await api('DELETE', 'kv/lww/latest')
+    await deleteKey()
+    await reports('The key was already gone')
+  })
+
+  test.for(IS_RELEASE ? ['lww', 'atomic', 'counter'] : ['lww'])(
+    'a delete in mode %s is repeated after a lost answer',
+    async (conflict) => {
+      await configure(conflict, { conflict })
+      const path = `kv/${conflict}/lost`
+      await (conflict === 'counter' ? api('POST', `${path}/increment`, '{"by":1}') : api('PUT', path, 'old'))
+      await open(conflict, 'lost')
+      await loseAnswer(page, 'DELETE')
+      await deleteKey()
+      await shows(page, 'may or may not have been carried out')
+      await deleteKey()
+      await reports('Deleted')
+      expect(await alerts()).toEqual([])
+    },
+  )
+
+  test('a save whose answer was lost is not blamed on someone else', async () => {
+    await configure('lww', { conflict: 'lww' })
+    await api('PUT', 'kv/lww/mine', 'old')
+    await open('lww', 'mine')
+    await press(page, 'Edit')
+    await editor().fill('new')
+    await loseAnswer(page, 'PUT')
+    await press(page, 'Save')
+    await shows(page, 'may or may not have been carried out')
+    await press(page, 'Read again')
+    await shows(page, 'Your unanswered request, or someone else, has written this key')
+    await save()
+    await reports('Saved')
+  })
+
+  test('"New bucket" leaves a bucket with keys as it is, and can be repeated after a lost answer', async () => {
+    await api('PUT', 'kv/in-use/k', 'v')
+    const before = await jsonAt('buckets/in-use')
+    await open('')
+    await press(page, 'New bucket')
+    await page.getByLabel('Name', { exact: true }).fill('in-use')
+    await page.getByText('Replication and expiry').click()
+    await page.getByLabel('Default TTL').fill('1m')
+    await press(page, 'Create bucket')
+    await shows(page, 'A bucket of this name already exists')
+    expect(await jsonAt('buckets/in-use')).toEqual(before)
+    await page.getByLabel('Name', { exact: true }).fill('fresh')
+    await loseAnswer(page, 'PUT')
+    await press(page, 'Create bucket')
+    await shows(page, 'may or may not have been carried out')
+    await press(page, 'Create bucket')
+    await shows(page, 'TTL 60 s')
+  })
+
+  test('the settings dialog speaks of its own fields and units, and keeps them through a conflict', async () => {
+    await configure('sized', { preset: 'cache', maxBytes: '64MiB', ttlSeconds: '7d' })
+    await open('sized')
+    await press(page, 'Settings…')
+    const [size, ttl] = [page.getByLabel('Size per node'), page.getByLabel('Default TTL')]
+    expect([await size.inputValue(), await ttl.inputValue()]).toEqual(['64MiB', '7d'])
+    await size.fill('much')
+    await press(page, 'Save settings')
+    await shows(page, '“Size per node” must be a size of at least 1KiB')
+    await size.fill('1GB')
+    await configure('sized', { ttlSeconds: '1h' })
+    await press(page, 'Save settings')
+    await shows(page, '“Default TTL” is now 1h')
+    await loseAnswer(page, 'PUT')
+    await press(page, 'Save settings')
+    await shows(page, 'may or may not have been carried out')
+    await press(page, 'Save settings')
+    await size.waitFor({ state: 'detached' })
+    expect(await jsonAt('buckets/sized')).toMatchObject({ maxBytes: 1e9, ttlSeconds: 3600 })
+  })
+
+  test('what was typed outlives a revoked token and a lost scope', async () => {
+    await using own = await openTab(browser, `${cluster.urls[0]}/console#/data?bucket=drafts&key=k`)
+    const on = own.page
+    const draft = on.getByRole('textbox', { name: 'Value', exact: true })
+    // The page asks for its token's scopes only every 15 seconds.
+    await on.clock.install()
+    const showsSoon = (text: string): Promise<void> =>
+      expect
+        .poll(() => on.clock.fastForward(15_000).then(() => on.getByText(text).isVisible()), {
+          timeout: WAIT_MS,
+          interval: 200,
+        })
+        .toBe(true)
+    await signIn(on, 'first')
+    await draft.fill('typed')
+    writeTokens({ second: ['write:drafts'], boss: ['admin'] })
+    await showsSoon('Your unsaved change is kept')
+    expect(await draft.isVisible()).toBe(false)
+    await signIn(on, 'second')
+    await shows(on, 'second')
+    writeTokens({ second: ['monitor'], boss: ['admin'] })
+    await showsSoon('This token may no longer write')
+    expect(await draft.inputValue()).toBe('typed')
+    writeTokens({ boss: ['admin'] })
+    await showsSoon('Your unsaved change is kept')
+    await signIn(on, 'boss')
+    await press(on, 'Save')
+    await on.locator('pre', { hasText: 'typed' }).waitFor()
+
+    await press(on, 'New bucket')
+    await on.getByLabel('Name', { exact: true }).fill('half')
+    writeTokens()
+    await showsSoon('no longer accepts your token')
+    await on.keyboard.press('Escape')
+    await signIn(on, 'admin')
+    await on.getByLabel('Name', { exact: true }).press('End')
+    expect(await on.getByLabel('Name', { exact: true }).inputValue()).toBe('half')
+    expect(own.incidents).toEqual([])
+  })
+
+  test('the console works over TLS, behind a proxy with a path prefix', async () => {
+    using proxy = await startPrefixProxy(cluster.urls[0], '/ops/quorate')
+    await using behind = await openTab(browser, `${proxy.url}/`, { ignoreHTTPSErrors: true })
+    const on = behind.page
+    await signIn(on, 'admin')
+    await shows(on, 'The only member is healthy')
+    await on.goto(`${proxy.url}/console/#/data?bucket=proxied&key=a%2Fb`)
+    await on.getByRole('textbox', { name: 'Value', exact: true }).fill('through')
+    await press(on, 'Save')
+    await on.locator('pre', { hasText: 'through' }).waitFor()
+    expect(await (await api('GET', pathOf('proxied', 'a/b'))).text()).toBe('through')
+    if (IS_RELEASE) {
+      await on.getByRole('link', { name: 'API', exact: true }).click()
+      await shows(on, 'Liveness probe')
+    }
+    expect([proxy.strays, behind.incidents]).toEqual([[], []])
   })
 
   test('a value that is empty or compressed is shown, and saved again byte for byte', async () => {

@@ -9,6 +9,7 @@ import {
   assertNoIncidents,
   HAS_CHROMIUM,
   inChromium,
+  loseAnswer,
   openTab,
   press,
   shows,
@@ -164,12 +165,10 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
   })
 
   test('a write whose answer was lost counts once when it is repeated', async () => {
-    const loseAnswer = (): Promise<unknown> =>
-      page.route('**/v1/kv/**/*explain=1', (route) => route.fetch().then(() => route.abort()), { times: 1 })
     await configure('sums', 'counter')
     await open('sums', 'lost')
     await shows(page, 'The first change creates it')
-    await loseAnswer()
+    await loseAnswer(page, 'POST')
     await press(page, 'Add')
     await shows(page, 'it counts only once')
     for (const sum of ['1', '2']) {
@@ -182,7 +181,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
     await open('both', 'lost')
     await press(page, 'Edit')
     await editor().fill('mine')
-    await loseAnswer()
+    await loseAnswer(page, 'PUT')
     await press(page, 'Save')
     await shows(page, 'it counts only once')
     await press(page, 'Save')

@@ -6,12 +6,14 @@ import { mayRead, mayWrite } from '../../../src/clients/console/api/scopes.ts'
 import type { Member, Vitals } from '../../../src/clients/console/api/types.ts'
 import { fromEditable, indented, textOf, toEditable } from '../../../src/clients/console/data/bytes.ts'
 import { brokenRedisRule } from '../../../src/clients/console/data/redis-types.ts'
+import { fieldText, fieldValue } from '../../../src/clients/console/data/setting-fields.ts'
 import { type Facts, findingsAbout, findingsOf } from '../../../src/clients/console/overview/health.ts'
 import { asOf, extended, noneSeen, type Sample, watchedSpans } from '../../../src/clients/console/overview/rates.ts'
 import { EVENTS_MAX, merged } from '../../../src/clients/console/state/events.ts'
 import { forConsole, forPlayground, saidOnce } from '../../../src/clients/console/ui/advice.ts'
 import { COLLECTION_TYPES, collectionTypeOf } from '../../../src/extensions/key-commands/model/collections.ts'
 import { type Finding, finding } from '../../../src/core/findings.ts'
+import { DEFAULT_BUCKET, SETTING_NAMES } from '../../../src/core/membership/bucket-settings.ts'
 import { WAYS_OUT_OF_SIBLINGS } from '../../../src/server/http/errors/wording.ts'
 import { Scopes } from '../../../src/server/service/scopes.ts'
 
@@ -238,6 +240,27 @@ test.for(['{"id":12345678901234567890,"s":"a, {b}"}', '{"line":1}\n', '{"line":1
     expect(textOf(fromEditable(edited, 'JSON', bytes))).toBe(json.replace('1', '7'))
   },
 )
+
+test('the text of a setting stands for exactly its value', async () => {
+  for (const name of SETTING_NAMES)
+    expect(fieldValue(name, fieldText(name, DEFAULT_BUCKET[name])), name).toBe(DEFAULT_BUCKET[name])
+  const name = fc.constantFrom('maxBytes' as const, 'ttlSeconds' as const)
+  const unit = fc.constantFrom(1, 60, 1000, 1024, 86_400, 2 ** 20)
+  await fc.assert(
+    fc.property(name, fc.integer({ min: 1024, max: 3000 }), unit, (one, count, size) => {
+      expect(fieldValue(one, fieldText(one, count * size))).toBe(count * size)
+    }),
+  )
+})
+
+test.for([
+  ['ttlSeconds', '0', '“Default TTL” must be a duration above 0 and up to 36525d'],
+  ['changesSeconds', 'soon', '“Change feed” must be a duration from 0 to 30d'],
+  ['n', '2.5', '“Replicas (N)” must be a whole number from 1 to 15'],
+  ['ttlJitter', '2', '“TTL jitter” must be a number from 0 to 1'],
+] as const)('the field of %s refuses %s under its own label', ([name, text, message]) => {
+  expect(() => fieldValue(name, text)).toThrow(message)
+})
 
 test('the console reads scopes as the node does', async () => {
   const text = (characters: string) =>

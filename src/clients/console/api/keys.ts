@@ -1,7 +1,7 @@
 // Reads and writes one key, and reports each request with its receipt. A read fetches only the start of a large value.
 
 import { KEY_OPTIONS } from '../../../support/key-options.ts'
-import { ApiError, type Options, segment, send, successful } from './http.ts'
+import { ApiError, etagOf, type Options, segment, send, successful } from './http.ts'
 import { noteDot } from './dots.ts'
 import { type Exchange, exchangeOf } from './receipt.ts'
 import { Retries, type Write } from './retries.ts'
@@ -41,6 +41,13 @@ export interface KeyState {
   readonly revision: string | null
   /** Empty if the key has no value. */
   readonly versions: readonly Version[]
+}
+
+/** The key as it is now, without its values. */
+export interface Glance {
+  readonly etag: string | null
+  /** Null if the key has no value. */
+  readonly newest: Pick<Version, 'expiresMs'> | null
 }
 
 interface VersionJson {
@@ -105,8 +112,7 @@ export class KeyApi {
     this.#compareClocks(headers)
     const state = {
       context: headers.get('quorate-context'),
-      // A compressing proxy marks the tag as weak.
-      etag: headers.get('etag')?.replace(/^W\//, '') ?? null,
+      etag: etagOf(headers),
       revision: headers.get('quorate-revision'),
     }
     if (status === 404) return { ...state, versions: [] }
@@ -147,16 +153,24 @@ export class KeyApi {
     return successful(response)
   }
 
-  /** False if the key has a value, and also if the cluster cannot tell. */
-  async isAbsent(): Promise<boolean> {
-    return (await send(this.#path, { method: 'HEAD' }).catch(() => null))?.status === 404
+  /** Null if the cluster cannot tell. */
+  async glance(): Promise<Glance | null> {
+    const response = await send(`${this.#path}?resolve=newest`, { method: 'HEAD' }).catch(() => null)
+    if (response?.status === 404) return { etag: null, newest: null }
+    if (!response?.ok) return null
+    return { etag: etagOf(response.headers), newest: this.#versionOf(fieldsOf(response.headers)) }
+  }
+
+  /** Whether a write of this page has failed, but may have changed the key. */
+  get isInDoubt(): boolean {
+    return this.#retries.isInDoubt
   }
 
   /** The node refuses the write unless the bucket still has `mode`, which the user has seen. */
   write(write: Write, mode: Mode): Promise<void> {
     const { method, action = '', body } = write
     return this.#retries.attempt(write, async (identity) => {
-      const headers = { ...write.headers, ...identity, [KEY_OPTIONS.expectConflict.header]: mode }
+      const headers = { ...write.headers, ...write.varying, ...identity, [KEY_OPTIONS.expectConflict.header]: mode }
       const options = { method, headers, ...(body && { body }), ...(method === 'PUT' && { timeoutMs: 120_000 }) }
       const response = await send(`${this.#path}${action}?explain=1`, options)
       this.#onExchange(exchangeOf(method, response.status, response.headers))

@@ -1,13 +1,15 @@
 // Makes it safe to repeat a write whose outcome is unknown. Every write gets an idempotency key, and the user's next
 // attempt at the same write gets the same key.
 
-import { ApiError } from './http.ts'
+import { ApiError, isConflict } from './http.ts'
 
 export interface Write {
   readonly method: 'PUT' | 'POST' | 'DELETE'
   /** A route below the key, such as `/increment`. */
   readonly action?: string
   readonly headers: Readonly<Record<string, string>>
+  /** Headers that may differ between the attempts of one write. */
+  readonly varying?: Readonly<Record<string, string>>
   readonly body?: Blob
 }
 
@@ -21,6 +23,10 @@ export class Retries {
   /** The latest write whose outcome is unknown. */
   #inDoubt: FirstAttempt | null = null
 
+  get isInDoubt(): boolean {
+    return this.#inDoubt !== null
+  }
+
   /** Calls `send` once, with the headers that identify the write. */
   async attempt(write: Write, send: (headers: Record<string, string>) => Promise<void>): Promise<void> {
     const earlier = this.#inDoubt
@@ -33,10 +39,16 @@ export class Retries {
     } catch (error) {
       if (!(error instanceof ApiError)) throw error
       // The user has now been told that the key may have forgotten the write, so the next attempt is a new one.
-      if (error.code === 'retry-too-old') this.#inDoubt = null
-      if (error.code === 'retry-too-old' || !error.mayHaveApplied) throw error
+      // An atomic key would answer a further attempt with the same 412.
+      if (error.code === 'retry-too-old' || (isRetry && isConflict(error))) {
+        this.#inDoubt = null
+        throw error
+      }
+      if (!error.mayHaveApplied && !isRetry) throw error
       this.#inDoubt = first
-      throw new ApiError(error.status, error.code, `${error.message}. If you repeat it here, it counts only once`)
+      const doubt = error.mayHaveApplied ? '' : ' Your earlier attempt may have been carried out.'
+      const detail = `${error.message}.${doubt} If you repeat it here, it counts only once`
+      throw new ApiError(error.status, error.code, detail)
     }
   }
 }
@@ -52,9 +64,8 @@ async function isSame(first: Write, second: Write): Promise<boolean> {
   return these.every((byte, at) => byte === those[at])
 }
 
-/** An expiry that is kept is sent as the milliseconds that remain, which differ in each attempt. */
 function headOf({ method, action, headers }: Write): string {
-  return JSON.stringify([method, action, { ...headers, 'quorate-ttl': headers['quorate-ttl']?.replace(/^\d+ms$/, '') }])
+  return JSON.stringify([method, action, headers])
 }
 
 async function bytesOf({ body = new Blob() }: Write): Promise<Uint8Array> {

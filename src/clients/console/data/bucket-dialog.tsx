@@ -1,28 +1,31 @@
 // Creates a bucket or changes its settings. Only changed settings are sent, so that the others keep their exact values.
-// The node validates them.
 
-import { useState } from 'preact/hooks'
+import { useRef, useState } from 'preact/hooks'
 import {
   PRESETS,
+  quorumAboveN,
   SETTING_NAMES,
   type SettingName,
   SETTINGS,
   withDefaults,
 } from '../../../core/membership/bucket-settings.ts'
 import { SETTING_TEXTS } from '../../../core/membership/setting-texts.ts'
-import { ApiError, request, segment } from '../api/http.ts'
+import { type BucketState, holdsKeys, readBucket } from '../api/buckets.ts'
+import { ApiError, isConflict, request, segment } from '../api/http.ts'
 import type { Settings } from '../api/types.ts'
 import { useAction } from '../state/hooks.ts'
 import { CheckField, Dialog, Form, SelectField, Submit, TextField } from '../ui/form.tsx'
 import { type Kind, kindOf, KINDS } from './modes.ts'
+import { fieldText, fieldValue, labelOf } from './setting-fields.ts'
 
 type Draft = Readonly<Record<SettingName, string>>
 
 const FIELDS = Object.keys(SETTING_TEXTS) as readonly SettingName[]
 const STARTS: Partial<Record<Kind, Partial<Settings>>> = { cache: PRESETS.cache, atomic: PRESETS.locks }
+const EXISTS = 'A bucket of this name already exists, so nothing was changed. Open it to change its settings.'
 
 interface Props {
-  readonly existing?: { readonly name: string; readonly settings: Settings; readonly etag: string }
+  readonly existing?: BucketState & { readonly name: string }
   readonly onClose: () => void
   readonly onSaved: (name: string) => void
 }
@@ -31,28 +34,49 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
   const [name, setName] = useState(existing?.name ?? '')
   const [kind, setKind] = useState<Kind>(existing ? kindOf(existing.settings) : 'siblings')
   const [edits, setEdits] = useState<Partial<Draft>>({})
+  /** The settings that the user has seen. */
+  const [seen, setSeen] = useState<BucketState | undefined>(existing)
+  /** The bucket that a request without an answer may have created or changed. */
+  const inDoubt = useRef<string | null>(null)
   const action = useAction()
-  const before = draftOf(existing?.settings ?? {})
+  const before = draftOf(seen?.settings ?? {})
   const start = existing ? before : draftOf({ conflict: kind, ...STARTS[kind] })
   const edited = { ...start, ...edits }
   const offered = FIELDS.filter((one) => isOffered(one, kind, edited))
   const draft = { ...start, ...Object.fromEntries(offered.map((one) => [one, edited[one]])) }
 
   const save = async (): Promise<void> => {
-    const changed = SETTING_NAMES.filter((one) => draft[one] !== before[one])
-    const json = {
-      ...(!existing && { conflict: draft.conflict }),
-      ...Object.fromEntries(changed.map((one) => [one, jsonOf(draft[one])])),
+    const changed = SETTING_NAMES.filter((one) => draft[one] !== before[one] || (!seen && one === 'conflict'))
+    const json = Object.fromEntries(changed.map((one) => [one, fieldValue(one, draft[one])]))
+    const wanted = withDefaults({ ...seen?.settings, ...json })
+    const quorum = quorumAboveN(wanted)
+    if (quorum) throw new Error(`${labelOf(quorum)} must be at most ${labelOf('n')}, which is ${wanted.n}.`)
+    const differences = ({ settings }: BucketState, from: Settings): SettingName[] =>
+      SETTING_NAMES.filter((one) => withDefaults(settings)[one] !== withDefaults(from)[one])
+    const mayBeMine = inDoubt.current === name
+    /** A repeated request fails the condition that its first attempt has passed. */
+    const explainConflict = async (): Promise<void> => {
+      const now = await readBucket(name)
+      if ((seen || mayBeMine) && differences(now, wanted).length === 0) return
+      if (!seen) throw new Error(mayBeMine ? `${EXISTS} Your earlier attempt may have created it.` : EXISTS)
+      setSeen(now)
+      const shown = draftOf(now.settings)
+      const news = differences(now, seen.settings).map((one) => ` ${labelOf(one)} is now ${shown[one] || 'empty'}.`)
+      const who = mayBeMine ? 'Your earlier attempt, or someone else,' : 'Someone'
+      throw new Error(`${who} has changed the settings meanwhile.${news.join('')} Save again to apply your changes.`)
     }
-    const headers = existing ? { 'if-match': existing.etag } : { 'if-none-match': '*' }
-    await request(`v1/buckets/${segment(name)}`, { method: 'PUT', json, headers }).catch((error: unknown) => {
-      if (!(error instanceof ApiError) || error.status !== 412) throw error
-      throw new Error(
-        existing
-          ? 'Someone has changed the settings meanwhile. Close this dialog, and open it again.'
-          : 'A bucket of this name already exists.',
-      )
-    })
+    const write = async (): Promise<void> => {
+      // The condition of a creation passes for a bucket that has keys but was never configured.
+      if (!seen && (await holdsKeys(name))) return explainConflict()
+      const headers = seen ? { 'if-match': seen.etag } : { 'if-none-match': '*' }
+      await request(`v1/buckets/${segment(name)}`, { method: 'PUT', json, headers }).catch((error: unknown) => {
+        if (!(error instanceof ApiError)) throw error
+        if (isConflict(error) || error.code === 'bucket-fixed') return explainConflict()
+        if (error.mayHaveApplied) inDoubt.current = name
+        throw error
+      })
+    }
+    await write()
     onSaved(name)
   }
   const numbers = Array.from({ length: Math.min(15, Number(draft.n) || 1) }, (_, index) => String(index + 1))
@@ -117,13 +141,5 @@ function isOffered(name: SettingName, kind: Kind, { durability }: Draft): boolea
 
 function draftOf(shown: object): Draft {
   const settings = withDefaults(shown)
-  return Object.fromEntries(FIELDS.map((one) => [one, String(settings[one] ?? '')])) as Draft
-}
-
-/** Text with a unit goes to the node as it is. */
-function jsonOf(typed: string): unknown {
-  const text = typed.trim()
-  if (text === '') return null
-  if (text === 'true' || text === 'false') return text === 'true'
-  return /^[\d.]+$/.test(text) && Number.isFinite(Number(text)) ? Number(text) : text
+  return Object.fromEntries(FIELDS.map((one) => [one, fieldText(one, settings[one])])) as Draft
 }

@@ -1,13 +1,14 @@
 // A counter, set or map. These are changed by operations instead of a PUT.
 
 import { useMemo, useState } from 'preact/hooks'
-import type { KeyApi, Version } from '../api/keys.ts'
-import { useAction } from '../state/hooks.ts'
+import type { KeyApi, KeyState } from '../api/keys.ts'
+import type { Action } from '../state/hooks.ts'
 import { Form, SearchField, TextField } from '../ui/form.tsx'
 import { counted, formatCount } from '../ui/format.ts'
-import { Empty, Failure, IconButton } from '../ui/parts.tsx'
+import { Empty, IconButton, Notice } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { indented, isJson, textOf } from './bytes.ts'
+import { basedOn } from './key-writes.ts'
 import { Facts } from './value-view.tsx'
 
 const SHOWN_MAX = 100
@@ -16,39 +17,53 @@ const VALUE_CHARS_MAX = 2000
 interface Props {
   readonly api: KeyApi
   readonly type: 'counter' | 'set' | 'map'
-  readonly version: Version | undefined
+  readonly seen: KeyState
   readonly isWritable: boolean
-  readonly onWritten: () => void
+  readonly action: Action
+  /** The entry that the latest action has removed, once `seen` has been read after it. */
+  readonly removed: string | undefined
+  readonly onWritten: (removed?: string) => void
 }
 
-export function DataTypeView({ api, type, version, isWritable, onWritten }: Props) {
+export function DataTypeView({ api, type, seen, isWritable, action, removed, onWritten }: Props) {
+  const [version] = seen.versions
   const [name, setName] = useState('')
   const [value, setValue] = useState(type === 'counter' ? '1' : '')
   const [filter, setFilter] = useState('')
-  const action = useAction()
   const json = useMemo(() => (version?.content && textOf(version.content.head)) ?? null, [version])
   const entries = useMemo(() => (json === null || type === 'counter' ? [] : entriesOf(json, type)), [json, type])
   const matching = entries.filter(([one]) => one.includes(filter))
 
-  const post = async (route: string, body: string): Promise<void> => {
-    const headers = { 'content-type': 'application/json' }
+  const post = async (route: string, body: string, scope = {}): Promise<void> => {
+    const headers = { 'content-type': 'application/json', ...scope }
     await api.write({ method: 'POST', action: route, headers, body: new Blob([body]) }, type)
-    onWritten()
+  }
+  const remove = async (entry: string): Promise<void> => {
+    await post('/update', JSON.stringify({ remove: [entry] }), basedOn(seen, type))
+    onWritten(entry)
   }
   const submit = async (): Promise<void> => {
     if (type === 'counter') {
       if (!/^[+-]?\d+$/.test(value.trim())) throw new Error('The amount must be a whole number.')
       const by = BigInt(value)
-      return post('/increment', JSON.stringify({ by: Number.isSafeInteger(Number(by)) ? Number(by) : String(by) }))
+      await post('/increment', JSON.stringify({ by: Number.isSafeInteger(Number(by)) ? Number(by) : String(by) }))
+      return onWritten()
     }
     // The typed JSON is sent as it is, which keeps the digits of long numbers.
     const field = `{"set":{${JSON.stringify(name)}:${isJson(value) ? value : JSON.stringify(value)}}}`
     await post('/update', type === 'set' ? JSON.stringify({ add: [name] }) : field)
-    setName('')
-    setValue('')
+    // The user may be typing the next entry already.
+    setName((typed) => (typed === name ? '' : typed))
+    setValue((typed) => (typed === value ? '' : typed))
+    onWritten()
   }
   return (
     <>
+      {removed !== undefined && entries.some(([one]) => one === removed) && (
+        <Notice tone="warn">
+          Someone has written <Visible text={removed} /> since you read it, so it remains.
+        </Notice>
+      )}
       {json === null && <Empty title="This key has no value">{isWritable && 'The first change creates it.'}</Empty>}
       {json !== null && type === 'counter' && (
         <output class="counter">
@@ -75,7 +90,7 @@ export function DataTypeView({ api, type, version, isWritable, onWritten }: Prop
                     icon="close"
                     label={`Remove ${one}`}
                     title="Remove"
-                    onClick={() => action.run(() => post('/update', JSON.stringify({ remove: [one] })))}
+                    onClick={() => action.run(() => remove(one))}
                   />
                 )}
               </li>
@@ -103,7 +118,6 @@ export function DataTypeView({ api, type, version, isWritable, onWritten }: Prop
           </button>
         </Form>
       )}
-      <Failure error={action.error} />
       {version && <Facts version={version} />}
     </>
   )

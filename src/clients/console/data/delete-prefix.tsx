@@ -40,12 +40,18 @@ export function DeletePrefixDialog({ bucket, prefix, onClose, onDeleted }: Props
     <Dialog title="Delete the keys that begin with" name={prefix} onClose={onClose}>
       <Form onSubmit={() => isReady && action.run(remove)}>
         {total.isLoading && <p role="status">Counting: {counted(found, 'key')} so far.</p>}
-        {total.value !== undefined && <p>This deletes {counted(total.value.count, 'key')}. It cannot be undone.</p>}
+        {total.value !== undefined && (
+          <p>
+            This deletes {counted(total.value.count, 'key')}, and any that get this prefix meanwhile. It cannot be
+            undone.
+          </p>
+        )}
         <Failure error={total.error} retry={total.reload} />
         <TextField label={`Type ${word} to confirm`} value={typed} onChange={setTyped} autofocus />
         {deleted !== null && (
           <p role="status">
-            Deleted {counted(deleted, 'key')} so far. {action.error && 'Delete again to remove the rest.'}
+            Deleted {action.error && 'at least '}
+            {counted(deleted, 'key')} so far. {action.error && 'Delete again to remove the rest.'}
           </p>
         )}
         {(mayComeBack || total.value?.hintsPending) && (

@@ -5,7 +5,7 @@ import { ApiError, request, segment } from '../api/http.ts'
 import { KeyApi, type KeyState, type Version } from '../api/keys.ts'
 import type { Exchange } from '../api/receipt.ts'
 import type { Placement, Settings } from '../api/types.ts'
-import { useAction, useLoad, useOnChange } from '../state/hooks.ts'
+import { type Action, useAction, useLoad, useOnChange } from '../state/hooks.ts'
 import { dropEdit } from '../state/unsaved.ts'
 import { Dialog } from '../ui/form.tsx'
 import { listed } from '../ui/format.ts'
@@ -13,6 +13,7 @@ import { Button, Card, Empty, Failure, IconButton, Loading, Notice } from '../ui
 import { ExchangeView } from '../ui/receipt.tsx'
 import { Visible } from '../ui/text.tsx'
 import { DataTypeView } from './data-type.tsx'
+import { deleteKey, KeyChanged, saveKey } from './key-writes.ts'
 import { isDataType } from './modes.ts'
 import { Siblings } from './siblings.tsx'
 import { copyOf, type NewValue } from './new-value.ts'
@@ -35,6 +36,12 @@ interface Props {
   readonly onKeysChanged: () => void
 }
 
+/** An edit keeps the state that it began with, so that a later read cannot make it overwrite what the user has not seen. */
+interface Edit {
+  readonly base: Version | null
+  readonly seen: KeyState
+}
+
 export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: Props) {
   const [exchanges, setExchanges] = useState<readonly Exchange[]>([])
   const api = useMemo(
@@ -49,12 +56,26 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
     async (signal) => request<Placement>(`v1/ring/${segment(bucket)}/${segment(name)}`, { signal }),
     [],
   ).value
-  /** An edit keeps the state that it began with, so that a later read cannot make it overwrite what the user has not seen. */
-  const [edit, setEdit] = useState<{ base: Version | null; seen: KeyState } | null>(null)
-  const [isDeleting, setDeleting] = useState(false)
-  const [outcome, setOutcome] = useState<KeyEvent | null>(null)
+  const [edit, setEdit] = useState<Edit | null>(null)
+  /** Counts the edits that were begun, so that each gets a fresh editor. */
+  const [edits, setEdits] = useState(0)
+  /** The state when the dialog was opened, for the same reason as that of an edit. */
+  const [deleting, setDeleting] = useState<KeyState | null>(null)
+  const [outcome, setOutcome] = useState<KeyEvent | { removed: string } | null>(null)
   const heading = useRef<HTMLHeadingElement>(null)
-  const action = useAction()
+  // Every write of the key is a run of this action, so that the page shows the result of only the latest one.
+  const writes = useAction()
+  const action: Action = {
+    ...writes,
+    run: (work) =>
+      writes.run(() => {
+        setOutcome(null)
+        return work().catch((error: unknown) => {
+          if (error instanceof KeyChanged) read.reload()
+          throw error
+        })
+      }),
+  }
   const state = read.value
   const versions = state?.versions ?? []
   useOnChange(mode, read.reload)
@@ -70,67 +91,79 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
     return () => clearTimeout(timer)
   }, [state])
 
-  const begin = (base: Version | null, seen: KeyState): void => {
+  const clearResult = (): void => {
     setOutcome(null)
+    action.clear()
+  }
+  const begin = (base: Version | null, seen: KeyState): void => {
+    clearResult()
+    setEdits((count) => count + 1)
     setEdit({ base, seen })
   }
   /** The control that has the focus is about to disappear. */
-  const finish = (result: typeof outcome): void => {
+  const finish = (result: KeyEvent | null): void => {
+    action.clear()
     setEdit(null)
     setOutcome(result)
     read.reload()
     heading.current?.focus()
   }
-  const conflict = (): Error => {
-    read.reload()
-    return new Error('The key has changed since you read it, so nothing was written')
-  }
-  const explainConflict = (error: unknown): never => {
-    throw error instanceof ApiError && error.status === 412 ? conflict() : error
-  }
-  const put = async ({ headers, body }: NewValue, seen: KeyState): Promise<void> => {
-    setOutcome(null)
-    // A delete leaves no sibling, so the write would undo it without a trace. A condition would prevent that too, but
-    // would fail on the smaller side of a partition.
-    if (mode === 'siblings' && seen.versions.length > 0 && (await api.isAbsent())) throw conflict()
-    const write = { method: 'PUT', headers: { ...headers, ...basedOn(seen, mode) }, body } as const
-    await api.write(write, mode).catch(explainConflict)
+  const put = async (value: NewValue, seen: KeyState): Promise<void> => {
+    await saveKey(api, mode, value, seen)
     finish('saved')
   }
-  const remove = async (seen: KeyState): Promise<void> => {
-    setDeleting(false)
-    setOutcome(null)
-    const headers = isDataType(mode) ? {} : basedOn(seen, mode)
-    await api.write({ method: 'DELETE', headers }, mode).catch(explainConflict)
-    finish('deleted')
+  const remove = (seen: KeyState | null): void => {
+    setDeleting(null)
+    action.run(async () => finish(await deleteKey(api, mode, seen)))
   }
   const readAgain = (): void => {
-    setOutcome(null)
+    clearResult()
     read.reload()
   }
 
+  const [first] = versions
+  // After a save, the state is outdated until the key has been read again.
+  const isNew = isWritable && !isDataType(mode) && !first && outcome !== 'saved'
+  const draft = edit ?? (isNew && state ? { base: null, seen: state } : null)
+  const isOutdated = draft !== null && state !== undefined && draft.seen.etag !== state.etag
+  const isSettled = !read.isLoading && !action.isBusy
+
   const body = (seen: KeyState) => {
-    const [first] = versions
     if (isDataType(mode))
-      return <DataTypeView api={api} type={mode} version={first} isWritable={isWritable} onWritten={readAgain} />
-    // After a save, the state is outdated until the key has been read again.
-    const isNew = isWritable && !first && outcome !== 'saved'
-    const draft = edit ?? (isNew ? { base: null, seen } : null)
-    const isOutdated = draft !== null && draft.seen.etag !== seen.etag
+      return (
+        <DataTypeView
+          api={api}
+          type={mode}
+          seen={seen}
+          isWritable={isWritable}
+          action={action}
+          removed={typeof outcome === 'object' && isSettled && !read.error ? outcome?.removed : undefined}
+          onWritten={(removed) => {
+            if (removed !== undefined) setOutcome({ removed })
+            read.reload()
+          }}
+        />
+      )
     const hasExpired = draft?.seen.versions.every(({ expiresMs }) => expiresMs !== null && expiresMs <= Date.now())
+    const who = api.isInDoubt ? 'Your unanswered request, or someone else,' : 'Someone'
     const change = first
-      ? 'Someone has written this key'
+      ? `${who} has written this key`
       : hasExpired
         ? 'The value has expired'
-        : 'Someone has deleted this key'
-    // The editor keeps its place among these children, and so its draft, whatever a later read finds.
+        : `${who} has deleted this key`
     return (
       <>
         {isOutdated && (
           <Notice tone="warn">
             <strong>{change} since you began to edit.</strong>{' '}
-            {mode === 'siblings' && first && 'Saving keeps both writes as siblings. '}
-            <Button class="link" onClick={() => setEdit({ ...draft, seen })}>
+            {mode === 'siblings' && first && !api.isInDoubt && 'Saving keeps both writes as siblings. '}
+            <Button
+              class="link"
+              onClick={() => {
+                clearResult()
+                setEdit({ ...draft, seen })
+              }}
+            >
               {first ? 'Let my change replace it' : 'Let my change create it again'}
             </Button>
           </Notice>
@@ -140,7 +173,7 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
             api={api}
             versions={versions}
             isWritable={isWritable}
-            isBusy={action.isBusy || read.isLoading}
+            isBusy={!isSettled}
             onKeep={(version) => dropEdit(() => action.run(async () => put(await copyOf(api, version), seen)))}
             onMerge={(base) => dropEdit(() => begin(base, seen))}
           />
@@ -153,26 +186,12 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
         ) : (
           !read.isLoading && <Empty title="This key has no value" />
         )}
-        {draft && (isOutdated || versions.length > 1) && <h3>{isOutdated ? 'Your change' : 'Merged value'}</h3>}
-        {draft && (
-          <ValueEditor
-            key={`editor ${draft.base?.id}`}
-            api={api}
-            base={draft.base}
-            onEdited={() => setEdit(draft)}
-            onSave={(value) => {
-              setEdit(draft)
-              return put(value, draft.seen)
-            }}
-            onCancel={first || draft.base ? () => finish(null) : undefined}
-          />
-        )}
       </>
     )
   }
   const readFrom = (level: string): void => {
     setR(level)
-    read.reload()
+    readAgain()
   }
   const mayReadLess = read.error instanceof ApiError && read.error.code === 'quorum-not-met' && mode !== 'atomic'
   const [only] = versions.length === 1 && !isDataType(mode) ? versions : []
@@ -200,18 +219,18 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
           </div>
           <div class="row">
             <span role="status">
-              {outcome && !read.isLoading && (
+              {typeof outcome === 'string' && !read.isLoading && !action.error && (
                 <Outcome event={outcome} values={read.error ? undefined : versions.length} />
               )}
             </span>
             <IconButton icon="reload" label="Read again" title="Read again" onClick={readAgain} />
             {isWritable && state && only && !edit && (
-              <Button disabled={read.isLoading} onClick={() => begin(only, state)}>
+              <Button disabled={!isSettled} onClick={() => begin(only, state)}>
                 Edit
               </Button>
             )}
-            {isWritable && versions.length > 0 && (
-              <Button class="danger" onClick={() => setDeleting(true)}>
+            {isWritable && state && first && (
+              <Button class="danger" disabled={!isSettled} onClick={() => setDeleting(state)}>
                 Delete…
               </Button>
             )}
@@ -224,8 +243,38 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
             </Button>
           )}
         </Failure>
-        <Failure error={action.error} />
+        {!draft && (
+          <Failure error={action.error}>
+            {mode === 'counter' && action.error instanceof KeyChanged && (
+              <Button class="link" onClick={() => remove(null)}>
+                Delete it, whatever it has counted
+              </Button>
+            )}
+          </Failure>
+        )}
         {state ? body(state) : !read.error && <Loading what="the value" />}
+        {draft && !isWritable && (
+          <Notice tone="warn">
+            This token may no longer write this bucket. Copy your change, or save it once the token has that scope
+            again.
+          </Notice>
+        )}
+        {draft && (isOutdated || versions.length > 1) && <h3>{isOutdated ? 'Your change' : 'Merged value'}</h3>}
+        {/* The editor keeps its place among these children, and so its draft, whatever a later read finds. */}
+        {draft && (
+          <ValueEditor
+            key={`editor ${edits} ${draft.base?.id}`}
+            api={api}
+            base={draft.base}
+            action={action}
+            onEdited={() => setEdit(draft)}
+            onSave={(value) => {
+              setEdit(draft)
+              return put(value, draft.seen)
+            }}
+            onCancel={isNew && !draft.base ? undefined : () => dropEdit(() => finish(null))}
+          />
+        )}
       </section>
       <Card title="Requests" note="The receipt of each, newest first." actions={mode !== 'atomic' && readLevel}>
         <ul class="exchanges">
@@ -239,17 +288,17 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
           ))}
         </ul>
       </Card>
-      {isDeleting && state && (
-        <Dialog title="Delete" name={name} onClose={() => setDeleting(false)}>
+      {deleting && (
+        <Dialog title="Delete" name={name} onClose={() => setDeleting(null)}>
           <p>
-            This deletes {versions.length > 1 ? `all ${versions.length} siblings` : 'the value'}
+            This deletes {deletedInWords(deleting, mode)}
             {edit && ', and discards your edit'}. It cannot be undone.
           </p>
           <footer>
-            <Button autofocus onClick={() => setDeleting(false)}>
+            <Button autofocus onClick={() => setDeleting(null)}>
               Cancel
             </Button>
-            <Button class="primary danger" onClick={() => action.run(() => remove(state))}>
+            <Button class="primary danger" onClick={() => remove(deleting)}>
               Delete key
             </Button>
           </footer>
@@ -259,10 +308,7 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
   )
 }
 
-/** Ties a write to what the user saw. A concurrent write then becomes a sibling, or else this one is refused. */
-function basedOn({ context, etag, versions }: KeyState, mode: Settings['conflict']): Record<string, string> {
-  const causal = context === null || mode === 'atomic' ? {} : { 'quorate-context': context }
-  if (mode === 'siblings') return causal
-  if (versions.length === 0) return { ...causal, 'if-none-match': '*' }
-  return etag === null ? causal : { ...causal, 'if-match': etag }
+function deletedInWords({ versions }: KeyState, mode: Settings['conflict']): string {
+  if (mode === 'set' || mode === 'map') return `the ${mode === 'set' ? 'elements' : 'fields'} that this page has read`
+  return versions.length > 1 ? `all ${versions.length} siblings` : 'the value'
 }

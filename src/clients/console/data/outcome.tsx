@@ -3,7 +3,7 @@
 
 import { Status } from '../ui/parts.tsx'
 
-export type KeyEvent = 'saved' | 'deleted' | 'expired'
+export type KeyEvent = 'saved' | 'deleted' | 'gone' | 'expired'
 
 /** `values` is how many the key has after the event. It is undefined if the read has failed. */
 export function Outcome({ event, values }: { event: KeyEvent; values: number | undefined }) {
@@ -15,6 +15,8 @@ export function Outcome({ event, values }: { event: KeyEvent; values: number | u
       if (values === 0) return <Status tone="ok">Deleted</Status>
       if (values === undefined) return <Status tone="warn">The values that you saw are gone</Status>
       return <Status tone="warn">A value that someone wrote meanwhile remains</Status>
+    case 'gone':
+      return values === 0 ? <Status tone="idle">The key was already gone</Status> : null
     case 'expired':
       return values === 0 ? <Status tone="idle">Expired</Status> : null
   }

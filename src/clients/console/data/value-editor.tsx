@@ -2,7 +2,7 @@
 
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { type Bytes, type KeyApi, type Version, WHOLE_BYTES_MAX } from '../api/keys.ts'
-import { asError, useAction, useLoad } from '../state/hooks.ts'
+import { type Action, asError, useLoad } from '../state/hooks.ts'
 import { useUnsaved } from '../state/unsaved.ts'
 import { Form, Segments, SelectField, TextField } from '../ui/form.tsx'
 import { formatBytes } from '../ui/format.ts'
@@ -10,7 +10,7 @@ import { Icon } from '../ui/icon.tsx'
 import { Button, Failure, IconButton, Loading, Notice } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { bestFormat, type Format, FORMATS, fromEditable, isJson, toEditable } from './bytes.ts'
-import { headersOf, type NewValue, remainingTtl } from './new-value.ts'
+import { headersOf, type NewValue } from './new-value.ts'
 import { brokenRedisRule } from './redis-types.ts'
 
 const TYPES: Readonly<Record<Format, string>> = {
@@ -25,6 +25,8 @@ interface Props {
   readonly api: KeyApi
   /** The version to start from. Null starts empty. */
   readonly base: Version | null
+  /** Runs the save. The editor shows its error. */
+  readonly action: Action
   /** The user has begun to change something. */
   readonly onEdited: () => void
   readonly onSave: (value: NewValue) => Promise<void>
@@ -46,33 +48,35 @@ export function ValueEditor(props: Props) {
     const { head, size } = base.content ?? (await api.content(base, { from: 0, length: WHOLE_BYTES_MAX }))
     return { base: { ...base, meta: await api.storedMeta(base) }, original: size <= WHOLE_BYTES_MAX ? head : null }
   }, [])
-  if (!value) return error ? <Failure error={error} retry={reload} /> : <Loading what="the value" />
+  if (!value)
+    return error ? <Failure error={props.action.error ?? error} retry={reload} /> : <Loading what="the value" />
   return <Editor {...props} {...value} />
 }
 
 /** `original` is null if the value is too large to edit here. */
-function Editor({ api, base, original, onEdited, onSave, onCancel }: Props & { original: Bytes | null }) {
+function Editor({ api, base, original, action, onEdited, onSave, onCancel }: Props & { original: Bytes | null }) {
   const [draft, setDraft] = useState(() => original && firstDraft(original))
   const [formatError, setFormatError] = useState<Error>()
   const [file, setFile] = useState<File | null>(null)
-  const [type, setType] = useState(base?.contentType ?? null)
-  const firstExpiry = base ? (base.expiresMs === null ? 'none' : 'keep') : ''
+  const [typedType, setType] = useState<string | null>(null)
+  const firstExpiry = base ? 'keep' : ''
   const [expiry, setExpiry] = useState(firstExpiry)
   const [ttl, setTtl] = useState('1h')
   const [meta, setMeta] = useState(base?.meta ?? NO_META)
-  const action = useAction()
   const area = useRef<HTMLTextAreaElement>(null)
   useEffect(() => area.current?.focus(), [])
-  const contentType = type ?? (file ? file.type || TYPES.Hex : TYPES[draft?.format ?? 'Text'])
+  const ownType = file ? file.type || TYPES.Hex : (base?.contentType ?? TYPES[draft?.format ?? 'Text'])
+  const contentType = typedType ?? ownType
   const isValueEdited = file !== null || (draft !== null && (draft.isTyped || draft.bytes !== original))
   const isEdited =
-    isValueEdited || type !== (base?.contentType ?? null) || expiry !== firstExpiry || meta !== (base?.meta ?? NO_META)
+    isValueEdited || contentType !== ownType || expiry !== firstExpiry || meta !== (base?.meta ?? NO_META)
   useUnsaved(isEdited)
   useLayoutEffect(() => {
     if (isEdited) onEdited()
   }, [isEdited])
 
   const switchTo = (format: Format): void => {
+    action.clear()
     try {
       // Text that is not JSON yet can still be shown in another format.
       if (draft) {
@@ -85,17 +89,18 @@ function Editor({ api, base, original, onEdited, onSave, onCancel }: Props & { o
     }
   }
   const save = async (): Promise<void> => {
+    setFormatError(undefined)
     const edited = draft && !file ? bytesOf(draft) : null
     const rule = edited && brokenRedisRule(contentType, edited)
     if (rule) throw new Error(`A Redis ${rule}. To store a string, change the content type.`)
     const isReplaced = file !== null || edited !== original
-    const time = expiry === 'keep' && base ? remainingTtl(base) : expiry === 'ttl' ? ttl.trim() : expiry
+    if (expiry === 'ttl' && !/^[ -~]+$/.test(ttl.trim())) throw new Error('The TTL must be such as 90s, 5m or 7d.')
+    const time = expiry === 'keep' && base ? base : expiry === 'ttl' ? ttl.trim() : expiry
     const entries = meta.filter(([name, value]) => name !== '' || value !== '')
-    const headers = headersOf(
-      { contentType, contentEncoding: isReplaced ? null : (base?.contentEncoding ?? null), meta: entries },
-      time,
-    )
-    await onSave({ headers, body: file ?? new Blob([edited ?? (base ? (await api.content(base)).head : '')]) })
+    const contentEncoding = isReplaced ? null : (base?.contentEncoding ?? null)
+    const headers = headersOf({ contentType, contentEncoding, meta: entries })
+    const body = file ?? new Blob([edited ?? (base ? (await api.content(base)).head : '')])
+    await onSave({ headers, expiry: time, body })
   }
   const choose = (input: HTMLInputElement): void => {
     setFile(input.files?.[0] ?? file)
@@ -131,6 +136,7 @@ function Editor({ api, base, original, onEdited, onSave, onCancel }: Props & { o
           aria-label="Value"
           rows={8}
           spellcheck={false}
+          readOnly={action.isBusy}
           value={draft.text}
           onInput={(event) => setDraft({ ...draft, text: event.currentTarget.value, isTyped: true })}
         />
@@ -150,7 +156,7 @@ function Editor({ api, base, original, onEdited, onSave, onCancel }: Props & { o
           value={expiry}
           onChange={setExpiry}
           options={[
-            ...(base && base.expiresMs !== null ? [['keep', 'As before'] as const] : []),
+            ...(base ? [['keep', 'As before'] as const] : []),
             ['', 'By the bucket’s default'],
             ['none', 'Never'],
             ['ttl', 'After a TTL'],

@@ -15,7 +15,6 @@ import { asError, type Loaded } from '../state/hooks.ts'
 import { hrefOf, type Route, useRoute } from '../state/route.ts'
 import { useStore } from '../state/store.ts'
 import { dropEdit, unsaved } from '../state/unsaved.ts'
-import { Dialog } from '../ui/form.tsx'
 import { Logo, type Tone } from '../ui/icon.tsx'
 import { Button, Empty, Failure, IconButton, Loading, Status } from '../ui/parts.tsx'
 import { Disconnected } from './disconnected.tsx'
@@ -79,18 +78,19 @@ export function App({ identity }: { identity: Identity }) {
         {feed.error && <Disconnected error={feed.error} polled={polled} />}
         <Screen key={route.screen} route={route} feed={feed} identity={identity} isOffered={titles.has(route.screen)} />
       </main>
-      <DiscardDialog />
     </>
   )
 }
 
 function Screen(props: { route: Route; feed: Loaded<Polled>; identity: Identity; isOffered: boolean }) {
   const { route, feed, identity, isOffered } = props
+  const { hasEdit } = useStore(unsaved)
   const [crash, recover] = useErrorBoundary() as [unknown, () => void]
   // The data screen does not depend on the feed, so polls do not render it again.
   const data = useMemo(() => <DataScreen route={route} identity={identity} />, [route.bucket, route.key, identity])
   if (crash !== undefined) return <Failure error={asError(crash)} retry={recover} />
-  if (route.screen === 'data' && isOffered) return data
+  // An edit outlives the scope that it began with.
+  if (route.screen === 'data' && (isOffered || hasEdit)) return data
   const polled = feed.value
   if (!polled) return feed.error ? null : <Loading what="the cluster" />
   if (!isOffered) return <NotOffered screen={route.screen} />
@@ -132,31 +132,6 @@ function SignOut({ identity: { name, scopes } }: { identity: Identity }) {
     <Button class="quiet who" title={`Scopes: ${scopes.join(', ')}`} onClick={() => dropEdit(signOut)}>
       Sign out <span>{name}</span>
     </Button>
-  )
-}
-
-/** Asks before an edit that is not saved is dropped (`state/unsaved.ts`). */
-function DiscardDialog() {
-  const { question } = useStore(unsaved)
-  if (question === null) return null
-  // A dialog also reports that it has closed after it was answered.
-  const answer = (choice: 'discard' | 'keep') => (): void => {
-    const open = unsaved.state.question
-    unsaved.set({ question: null })
-    open?.[choice]()
-  }
-  return (
-    <Dialog title="Discard your change?" onClose={answer('keep')}>
-      <p>You have edited this value and have not saved it.</p>
-      <footer>
-        <Button autofocus onClick={answer('keep')}>
-          Keep editing
-        </Button>
-        <Button class="primary danger" onClick={answer('discard')}>
-          Discard
-        </Button>
-      </footer>
-    </Dialog>
   )
 }
 

@@ -1,6 +1,7 @@
 // Hooks for asynchronous work: loading, polling, and actions that the user starts.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { whenSignedIn } from '../api/http.ts'
 
 export interface Loaded<T> {
   /** The last value for these dependencies. It stays during a reload, and beside a later error. */
@@ -12,7 +13,7 @@ export interface Loaded<T> {
 
 /**
  * Loads whenever `deps` change. With `everyMs`, it loads again that long after each result, but only while the tab is
- * visible.
+ * visible. Nothing is loaded while the user has to sign in.
  */
 export function useLoad<T>(
   load: (signal: AbortSignal) => Promise<T>,
@@ -31,7 +32,7 @@ export function useLoad<T>(
       let value: T | undefined
       do {
         try {
-          value = await latest.current(signal)
+          value = await whenSignedIn(() => latest.current(signal), signal)
           if (!signal.aborted) setState({ id, turn, value })
         } catch (error) {
           if (signal.aborted) return
@@ -59,6 +60,8 @@ export interface Action {
   readonly error: Error | undefined
   /** Does nothing while an earlier run is in progress, so a double click writes once. */
   readonly run: (work: () => Promise<unknown>) => void
+  /** Drops the error, because the user has gone on to something else. */
+  readonly clear: () => void
 }
 
 export function useAction(): Action {
@@ -76,7 +79,8 @@ export function useAction(): Action {
     }
     isRunning.current = false
   }
-  return { isBusy: state.isBusy, error: state.error, run: (work) => void run(work) }
+  const clear = (): void => setState(({ isBusy }) => ({ isBusy }))
+  return { isBusy: state.isBusy, error: state.error, run: (work) => void run(work), clear }
 }
 
 /** Calls `effect` when the value changes. Undefined stands for a value that is not known, and is no change. */

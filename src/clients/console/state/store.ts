@@ -21,6 +21,17 @@ export class Store<T extends object> {
     listener(this.state)
     return () => void this.#listeners.delete(listener)
   }
+
+  /** Resolves at the next `set`. */
+  changed(): Promise<void> {
+    return new Promise((resolve) => {
+      const listener = (): void => {
+        this.#listeners.delete(listener)
+        resolve()
+      }
+      this.#listeners.add(listener)
+    })
+  }
 }
 
 export function useStore<T extends object>(store: Store<T>): T {

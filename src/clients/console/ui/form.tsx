@@ -1,6 +1,6 @@
 // Labelled form controls, and a modal dialog. The browser's own elements supply the keyboard behaviour.
 
-import type { ComponentChildren } from 'preact'
+import type { ComponentChildren, RefObject } from 'preact'
 import { useId, useLayoutEffect, useRef } from 'preact/hooks'
 import type { Action } from '../state/hooks.ts'
 import { Button, Failure, IconButton } from './parts.tsx'
@@ -111,15 +111,9 @@ export function Segments<T extends string>(props: FieldProps<T> & { options: rea
   )
 }
 
-/** `name` is a stored name that follows the title. */
-export function Dialog(props: {
-  title: string
-  name?: string | undefined
-  onClose: () => void
-  children: ComponentChildren
-}) {
+/** Shows the `dialog` element that gets the result, above any other, for as long as its component lives. */
+export function useModal(): RefObject<HTMLDialogElement | null> {
   const ref = useRef<HTMLDialogElement>(null)
-  const id = useId()
   useLayoutEffect(() => {
     const dialog = ref.current
     const opener = document.activeElement
@@ -129,6 +123,18 @@ export function Dialog(props: {
       if (opener instanceof HTMLElement) opener.focus()
     }
   }, [])
+  return ref
+}
+
+/** `name` is a stored name that follows the title. */
+export function Dialog(props: {
+  title: string
+  name?: string | undefined
+  onClose: () => void
+  children: ComponentChildren
+}) {
+  const ref = useModal()
+  const id = useId()
   return (
     <dialog ref={ref} aria-labelledby={id} onClose={props.onClose}>
       <header>
