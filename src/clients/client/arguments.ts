@@ -4,9 +4,9 @@ import { inspect } from 'node:util'
 import { durationMsOf } from '../../support/duration.ts'
 import { HANDED_DOWN_ROWS, type OperationName, type OptionValues } from '../../support/key-options.ts'
 import type { KnownErrorCode } from './errors/error-codes.ts'
-import { InvalidRequestError } from './errors/errors.ts'
+import { DecodeError, InvalidRequestError } from './errors/errors.ts'
 import { prefixOf } from './transport/http.ts'
-import type { ClientOptions, Duration } from './api/types.ts'
+import type { ClientOptions, Duration, TemporalDuration } from './api/types.ts'
 
 export const CLIENT_OPTIONS: readonly string[] = [
   'token',
@@ -55,7 +55,7 @@ export function checkName(what: keyof typeof NAME_BYTES_MAX, name: unknown): voi
 
 /** Refuses options that are not an object or have an unknown name, because a misspelled `ttl` must not go unnoticed. */
 export function checkOptions(options: unknown, known: readonly string[]): void {
-  if (typeof options !== 'object' || options === null)
+  if (typeof options !== 'object' || options === null || isTemporalDuration(options))
     throw invalid(`options must be an object with any of: ${known.join(', ')} (got ${shown(options)})`)
   for (const name in options)
     if (!known.includes(name)) throw invalid(`unknown option ${shown(name)}; use any of: ${known.join(', ')}`)
@@ -104,17 +104,48 @@ export function checkFlag(name: string, flag: unknown): void {
     throw invalid(`${name} must be true or false (got ${shown(flag)})`)
 }
 
+/** Refuses an optional argument of another type. */
+export function checkType(name: string, value: unknown, type: 'function' | 'number' | 'string'): void {
+  if (value !== undefined && typeof value !== type) throw invalid(`${name} must be a ${type} (got ${shown(value)})`)
+}
+
+export function isIterable(value: unknown): value is Iterable<unknown> {
+  return typeof value === 'object' && value !== null && typeof Reflect.get(value, Symbol.iterator) === 'function'
+}
+
 function checkLevel(name: string, level: unknown): void {
   if (level === 'one' || level === 'quorum' || level === 'all') return
   if (typeof level === 'number' && Number.isInteger(level) && level >= 1) return
   throw invalid(`${name} must be a number of replicas or one of: one, quorum, all (got ${shown(level)})`, 'bad-quorum')
 }
 
+/** Goes by the tag, because a runtime may have no global `Temporal`, and a program may use a polyfill. */
+export function isTemporalDuration(value: unknown): value is TemporalDuration {
+  return (value as Partial<TemporalDuration> | null | undefined)?.[Symbol.toStringTag] === 'Temporal.Duration'
+}
+
 /** Converts a duration to milliseconds. Returns NaN for anything that is not a duration. */
 export function millisecondsOf(duration: unknown, bareUnitMs: number): number {
   if (typeof duration === 'number') return duration * bareUnitMs
-  if (typeof duration !== 'string') return Number.NaN
-  return durationMsOf(duration, bareUnitMs) ?? Number.NaN
+  if (typeof duration === 'string') return durationMsOf(duration, bareUnitMs) ?? Number.NaN
+  if (!isTemporalDuration(duration)) return Number.NaN
+  const { years, months, weeks, days, hours, minutes, seconds, milliseconds, microseconds, nanoseconds } = duration
+  if (years !== 0 || months !== 0)
+    throw invalid(`a duration cannot have months or years, whose length varies; use days (got ${shown(duration)})`)
+  // `total` refuses weeks without a starting date.
+  const allMinutes = ((weeks * 7 + days) * 24 + hours) * 60 + minutes
+  return (allMinutes * 60 + seconds) * 1000 + milliseconds + microseconds / 1e3 + nanoseconds / 1e6
+}
+
+/** Converts a time to milliseconds since 1970. Returns NaN for anything that is not a time. */
+export function epochMsOf(time: unknown): number {
+  if (typeof time === 'string') return Number.NaN
+  try {
+    return Math.ceil(Number((time as { readonly epochMilliseconds?: unknown }).epochMilliseconds ?? time))
+  } catch {
+    // `Number` throws for a symbol, and for the objects of Temporal that name no instant.
+    return Number.NaN
+  }
 }
 
 export function timeoutMsOf(timeout: Duration): number {
@@ -157,7 +188,7 @@ const LOCK_TTL_SUSPECT_MIN = 1000
 
 /** Returns a warning if the TTL is a number without a unit that was probably meant as milliseconds. */
 export function lockTtlWarning(ttl: Duration): string | null {
-  const seconds = Number(ttl)
+  const seconds = typeof ttl === 'object' ? 0 : Number(ttl)
   if (!(seconds >= LOCK_TTL_SUSPECT_MIN)) return null
   const span = seconds >= 7200 ? `${Math.round(seconds / 3600)} hours` : `${Math.round(seconds / 60)} minutes`
   return `a lock's ttl of ${seconds} means seconds, so a holder that dies blocks others for about ${span}; write "${seconds}ms" for milliseconds, or "${seconds}s"`
@@ -214,6 +245,12 @@ export function beforeWrite<R>(check: () => R): R {
   try {
     return check()
   } catch (error) {
-    throw error instanceof InvalidRequestError ? Object.assign(error, { outcome: 'not-applied' }) : error
+    return throwNotApplied(error)
   }
+}
+
+/** Rethrows the error of a check that precedes a write. */
+export function throwNotApplied(error: unknown): never {
+  const isRefusal = error instanceof InvalidRequestError || error instanceof DecodeError
+  throw isRefusal ? Object.assign(error, { outcome: 'not-applied' }) : error
 }

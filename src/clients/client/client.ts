@@ -1,6 +1,7 @@
 // Creates clients, and implements the calls that concern no single key.
 
 import { AsyncResource } from 'node:async_hooks'
+import { isUint8Array } from 'node:util/types'
 import type { Client } from './api/client-api.ts'
 import {
   baseUrlsOf,
@@ -9,8 +10,10 @@ import {
   checkHeaderName,
   checkHeaderText,
   checkOptions,
+  checkType,
   CLIENT_OPTIONS,
   invalid,
+  millisecondsOf,
   shown,
 } from './arguments.ts'
 import { bucketSettings, createBucket, deleteBucket, listBuckets } from './buckets/bucket-admin.ts'
@@ -115,16 +118,17 @@ export function createUncheckedClient(urls: Urls, options: ClientOptions): Clien
 
 function openSession(urls: Urls, options: ClientOptions): Session {
   checkOptions(options, CLIENT_OPTIONS)
-  const { token: given, tlsName, contextBytesMax } = options
+  const { token: given, ca, tlsName, contextBytesMax } = options
   const token = given === undefined || typeof given === 'function' ? given : trimmedToken(given)
   // The message must not show the token.
   if (token === null) throw invalid(`token must be ${TOKEN_RULE}, or pass a function that returns the token`)
   if (tlsName !== undefined && (typeof tlsName !== 'string' || tlsName === ''))
     throw invalid(`tlsName must be a host name (got ${shown(tlsName)})`)
-  if (contextBytesMax !== undefined && !(contextBytesMax >= 0))
+  if (contextBytesMax !== undefined && !(typeof contextBytesMax === 'number' && contextBytesMax >= 0))
     throw invalid(`contextBytesMax must be a number of bytes (got ${shown(contextBytesMax)})`)
-  checkFlag('warnings', options.warnings)
-  checkFlag('failFast', options.failFast)
+  if (ca !== undefined && ![ca].flat().every((pem) => typeof pem === 'string' || isUint8Array(pem)))
+    throw invalid('ca must be PEM text, as strings or bytes')
+  for (const name of ['warnings', 'failFast', 'discover', 'batch'] as const) checkFlag(name, options[name])
   checkDispatcher(options)
   // All callers share the token, so its function must not see the async context of the one that happens to need it first.
   const shared = typeof token === 'function' ? AsyncResource.bind(token) : token
@@ -219,7 +223,7 @@ class ClusterClient implements Client {
   async request(method: Method, path: string, options: RequestOptions = {}): Promise<NodeResponse> {
     const request = requestOf(method, path, options)
     const { node, signal } = options
-    const timeout = options.timeout === 0 ? Infinity : options.timeout
+    const timeout = millisecondsOf(options.timeout, 1) === 0 ? Infinity : options.timeout
     const isWrite = method !== 'GET' && method !== 'HEAD' && !path.startsWith('/v1/changes/')
     return this.#session.call(
       () => `${method} ${shown(path)}`,
@@ -284,10 +288,11 @@ function requestOf(method: Method, path: string, options: RequestOptions): HttpR
     throw invalid(`the method must be one of: GET, HEAD, PUT, POST, PATCH, DELETE (got ${shown(method)})`)
   if (typeof path !== 'string' || !/^\/[\x21-\x7e]*$/.test(path))
     throw invalid(`the path must start with "/" and be percent-encoded (got ${shown(path)})`)
-  const { body, headerEncoding = 'utf8' } = options
+  const { node, body, headerEncoding = 'utf8' } = options
+  checkType('node', node, 'string')
   if (headerEncoding !== 'utf8' && headerEncoding !== 'latin1')
     throw invalid(`headerEncoding must be one of: utf8, latin1 (got ${shown(headerEncoding)})`)
-  if (body !== undefined && typeof body !== 'string' && !ArrayBuffer.isView(body))
+  if (body !== undefined && typeof body !== 'string' && !isUint8Array(body))
     throw invalid(`body must be a string or a Uint8Array (got ${shown(body)})`)
   const headers = Object.entries(options.headers ?? {}).flatMap(([name, value]) => {
     checkHeaderName('a header name', name)
@@ -298,9 +303,17 @@ function requestOf(method: Method, path: string, options: RequestOptions): HttpR
       ? []
       : [[name.toLowerCase(), headerEncoding === 'latin1' ? value : encodeHeader(value)] as const]
   })
-  const query = queryText(options.query ?? {})
+  const query = queryOf(options)
   const target = path + (path.includes('?') ? query.replace('?', '&') : query)
   return { method, path: target, headers: Object.fromEntries(headers), body }
+}
+
+function queryOf({ query }: RequestOptions): string {
+  try {
+    return queryText(query ?? {})
+  } catch {
+    throw invalid(`query takes valid Unicode, numbers and booleans (got ${shown(query)})`)
+  }
 }
 
 function responseOf(url: string, response: HttpResponse, { headerEncoding }: RequestOptions): NodeResponse {

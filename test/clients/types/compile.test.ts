@@ -56,8 +56,8 @@ function moduleOf(markdown: string): string {
   return [...lines, '}'.repeat(depth), ...imports].join('\n')
 }
 
-test('a handle compiles with the calls and options of its mode, and with no others', () => {
-  expect(compile(['handles.ts'])).toBe('')
+test('a handle compiles with the calls, options and values of its mode and schema, and with no others', () => {
+  expect(compile(['handles.ts', 'schemas.ts'])).toBe('')
 })
 
 test('every TypeScript example of the manual compiles under strict', () => {

@@ -9,11 +9,13 @@ import type {
   ChangeResult,
   ChangesOptions,
   ComputeOptions,
+  DecodeOptions,
   DeleteBucketOptions,
   DeleteOptions,
   DeletePrefixOptions,
   Duration,
   Entry,
+  GetManyOptions,
   GetOptions,
   KeysOptions,
   ListedEntry,
@@ -68,10 +70,14 @@ export interface Transaction<T> {
   /** Returns the value as type `V`, for a bucket that holds several types. The type is not checked at run time. */
   get<V>(key: string): Promise<V | undefined>
   get(key: string): Promise<T | undefined>
-  /** Returns the values in the order of the keys. */
-  getMany(keys: Iterable<string>): Promise<(T | undefined)[]>
-  getMany<V>(keys: Iterable<string>): Promise<(V | undefined)[]>
-  getMany(keys: Iterable<string>): Promise<(T | undefined)[]>
+  /**
+   * Returns the values in the order of the keys. The handle's `onDecodeError` does not apply, because the function would
+   * take a bad value for a missing one, and overwrite it.
+   */
+  getMany(keys: Iterable<string>, options?: DecodeOptions): Promise<(T | undefined)[]>
+  getMany<V>(keys: Iterable<string>, options?: DecodeOptions): Promise<(V | undefined)[]>
+  getMany(keys: Iterable<string>, options?: DecodeOptions): Promise<(T | undefined)[]>
+  /** Throws if the schema refuses the value. An asynchronous schema fails the transaction when the function has ended. */
   set(key: string, value: T, options?: TransactionSetOptions): void
   delete(key: string): void
   /**
@@ -98,9 +104,9 @@ export interface Bucket<T> {
   /** Returns whether the key has a value, without decoding it. A large value is usually not downloaded. */
   has(key: string, options?: GetOptions): Promise<boolean>
   /** Returns the values in the order of the keys. */
-  getMany(keys: Iterable<string>, options?: CallOptions): Promise<(T | undefined)[]>
-  getMany<V>(keys: Iterable<string>, options?: CallOptions): Promise<(V | undefined)[]>
-  getMany(keys: Iterable<string>, options?: CallOptions): Promise<(T | undefined)[]>
+  getMany(keys: Iterable<string>, options?: GetManyOptions): Promise<(T | undefined)[]>
+  getMany<V>(keys: Iterable<string>, options?: GetManyOptions): Promise<(V | undefined)[]>
+  getMany(keys: Iterable<string>, options?: GetManyOptions): Promise<(T | undefined)[]>
   /**
    * Returns the cached value, in a bucket with eviction. On a miss, one caller among all clients runs `compute` and stores
    * the result, and the others wait for it. A stale value is returned at once and refreshed in the background. `undefined`

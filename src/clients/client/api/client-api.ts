@@ -9,10 +9,10 @@ import type {
   CacheBucket,
   CacheBucketOptions,
   CounterBucket,
+  DataTypeOptions,
   LwwBucket,
   LwwBucketOptions,
   MapBucket,
-  OpenOptions,
   SetBucket,
   SiblingsBucket,
   SiblingsBucketOptions,
@@ -28,9 +28,11 @@ import type {
   Method,
   NodeResponse,
   RequestOptions,
+  Schema,
   WaitOptions,
 } from './types.ts'
 
+type Checked<T> = { readonly schema: Schema<T> }
 type Text = { readonly codec: 'text' }
 type Bytes = { readonly codec: 'bytes' }
 
@@ -50,28 +52,36 @@ type Bytes = { readonly codec: 'bytes' }
  */
 export interface Client extends AsyncDisposable {
   /** Opens a bucket with exact conditions and increments, locks and transactions. It creates the bucket if necessary. */
+  atomic<T>(name: string, options: AtomicBucketOptions<T> & Checked<T>): Promise<AtomicBucket<T>>
   atomic(name: string, options: AtomicBucketOptions<string> & Text): Promise<AtomicBucket<string>>
   atomic(name: string, options: AtomicBucketOptions<Uint8Array> & Bytes): Promise<AtomicBucket<Uint8Array>>
   atomic<T = unknown>(name: string, options?: AtomicBucketOptions<T>): Promise<AtomicBucket<T>>
   /** Opens a bucket that keeps concurrent writes for `merge`. It creates the bucket if necessary. */
+  siblings<T>(name: string, options: SiblingsBucketOptions<T> & Checked<T>): Promise<SiblingsBucket<T>>
   siblings(name: string, options: SiblingsBucketOptions<string> & Text): Promise<SiblingsBucket<string>>
   siblings(name: string, options: SiblingsBucketOptions<Uint8Array> & Bytes): Promise<SiblingsBucket<Uint8Array>>
   siblings<T = unknown>(name: string, options?: SiblingsBucketOptions<T>): Promise<SiblingsBucket<T>>
   /** Opens a bucket in which the last write wins. It creates the bucket if necessary. */
+  lww<T>(name: string, options: LwwBucketOptions<T> & Checked<T>): Promise<LwwBucket<T>>
   lww(name: string, options: LwwBucketOptions<string> & Text): Promise<LwwBucket<string>>
   lww(name: string, options: LwwBucketOptions<Uint8Array> & Bytes): Promise<LwwBucket<Uint8Array>>
   lww<T = unknown>(name: string, options?: LwwBucketOptions<T>): Promise<LwwBucket<T>>
   /** Opens an `lww` bucket with eviction. It creates the bucket from the preset `cache` if necessary. */
+  cache<T>(name: string, options: CacheBucketOptions<T> & Checked<T>): Promise<CacheBucket<T>>
   cache(name: string, options: CacheBucketOptions<string> & Text): Promise<CacheBucket<string>>
   cache(name: string, options: CacheBucketOptions<Uint8Array> & Bytes): Promise<CacheBucket<Uint8Array>>
   cache<T = unknown>(name: string, options?: CacheBucketOptions<T>): Promise<CacheBucket<T>>
   /** Opens a `counter` bucket. It creates the bucket if necessary. */
-  counters(name: string, options?: OpenOptions): Promise<CounterBucket>
+  counters(name: string, options?: DataTypeOptions<number>): Promise<CounterBucket>
   /** Opens a `set` bucket. It creates the bucket if necessary. */
-  sets(name: string, options?: OpenOptions): Promise<SetBucket>
+  sets<Element extends string = string>(
+    name: string,
+    options?: DataTypeOptions<Element[]>,
+  ): Promise<SetBucket<Element>>
   /** Opens a `map` bucket. It creates the bucket if necessary. */
-  maps<T extends object = Record<string, unknown>>(name: string, options?: OpenOptions): Promise<MapBucket<T>>
+  maps<T extends object = Record<string, unknown>>(name: string, options?: DataTypeOptions<T>): Promise<MapBucket<T>>
   /** Returns a handle with the calls of all modes, without contacting the cluster. A bucket that was never created has the default settings. */
+  bucket<T>(name: string, options: BucketOptions<T> & Checked<T>): Bucket<T>
   bucket(name: string, options: BucketOptions<string> & Text): Bucket<string>
   bucket(name: string, options: BucketOptions<Uint8Array> & Bytes): Bucket<Uint8Array>
   bucket<T = unknown>(name: string, options?: BucketOptions<T>): Bucket<T>

@@ -8,14 +8,18 @@ import type {
   CacheSettings,
   CallOptions,
   ChangeOptions,
+  ChangeResult,
+  DecodeOptions,
   DeleteOptions,
   DeletePrefixOptions,
   Duration,
   Entry,
+  GetManyOptions,
   ListedEntry,
   ListOptions,
   LockOptions,
   ModeSettings,
+  Names,
   Page,
   PageOptions,
   SetEntry,
@@ -68,7 +72,11 @@ export interface CounterBucket
 }
 
 /** Holds sets of strings, which merge element by element. */
-export interface SetBucket extends AnyBucket<string[]>, Pick<Bucket<string[]>, 'add' | 'remove' | 'changes'> {}
+export interface SetBucket<Element extends string = string>
+  extends AnyBucket<Element[]>, Pick<Bucket<Element[]>, 'remove' | 'changes'> {
+  /** Adds elements. */
+  add(key: string, elements: Names<Element>, options?: ChangeOptions): Promise<ChangeResult>
+}
 
 /** Holds objects, which merge field by field. A key has only the fields that were set, so declare the others optional. */
 export interface MapBucket<T> extends AnyBucket<T>, Pick<Bucket<T>, 'setFields' | 'removeFields' | 'changes'> {}
@@ -90,9 +98,9 @@ export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'wat
   /** Returns whether the key has a value, without decoding it. */
   has(key: string, options?: WaitOptions): Promise<boolean>
   /** Returns the values in the order of the keys. Only a transaction reads them at one instant. */
-  getMany(keys: Iterable<string>, options?: WaitOptions): Promise<(T | undefined)[]>
-  getMany<V>(keys: Iterable<string>, options?: WaitOptions): Promise<(V | undefined)[]>
-  getMany(keys: Iterable<string>, options?: WaitOptions): Promise<(T | undefined)[]>
+  getMany(keys: Iterable<string>, options?: AtomicOptions<GetManyOptions>): Promise<(T | undefined)[]>
+  getMany<V>(keys: Iterable<string>, options?: AtomicOptions<GetManyOptions>): Promise<(V | undefined)[]>
+  getMany(keys: Iterable<string>, options?: AtomicOptions<GetManyOptions>): Promise<(T | undefined)[]>
   /** Replaces what is stored. */
   set(key: string, value: T, options?: AtomicOptions<SetOptions>): Promise<WriteResult>
   /** Sets each key on its own; `transaction` sets several at one instant. An entry's own options override the common ones. */
@@ -139,7 +147,7 @@ export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'wat
   increment(key: string, by?: number, options?: AtomicOptions<ChangeOptions>): Promise<number>
   increment(key: string, by: bigint, options?: AtomicOptions<ChangeOptions>): Promise<bigint>
   /** Lists keys, in no useful order unless `order` is given. A listing is not a snapshot. */
-  keys(options?: AtomicOptions<ListOptions>): AsyncIterableIterator<string>
+  keys(options?: Omit<AtomicOptions<ListOptions>, 'onDecodeError'>): AsyncIterableIterator<string>
   entries(options?: AtomicOptions<ListOptions>): AsyncIterableIterator<ListedEntry<T>>
   /** Returns one page of entries, and the cursor of the next. */
   page(options?: AtomicOptions<PageOptions>): Promise<Page<T>>
@@ -149,16 +157,19 @@ export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'wat
  * The options for opening a bucket. `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the handle's calls.
  * `timeout` and `signal` also limit the opening.
  */
-export interface OpenOptions<Settings = ModeSettings> extends CallOptions, Pick<BucketOptions<unknown>, 'ttl'> {
+export interface OpenOptions<Settings = ModeSettings>
+  extends CallOptions, DecodeOptions, Pick<BucketOptions<unknown>, 'ttl'> {
   /** The settings with which the bucket is created. A configured bucket keeps its own. */
   readonly settings?: Settings | undefined
 }
 
-export interface SiblingsBucketOptions<T> extends OpenOptions, Pick<BucketOptions<T>, 'codec' | 'merge'> {}
+export interface DataTypeOptions<T> extends OpenOptions, Pick<BucketOptions<T>, 'schema'> {}
 
-export interface LwwBucketOptions<T> extends OpenOptions, Pick<BucketOptions<T>, 'codec'> {}
+export interface SiblingsBucketOptions<T> extends OpenOptions, Pick<BucketOptions<T>, 'codec' | 'merge' | 'schema'> {}
 
-export interface CacheBucketOptions<T> extends OpenOptions<CacheSettings>, Pick<BucketOptions<T>, 'codec'> {}
+export interface LwwBucketOptions<T> extends OpenOptions, Pick<BucketOptions<T>, 'codec' | 'schema'> {}
+
+export interface CacheBucketOptions<T> extends OpenOptions<CacheSettings>, Pick<BucketOptions<T>, 'codec' | 'schema'> {}
 
 export interface AtomicBucketOptions<T>
-  extends AtomicOptions<OpenOptions<AtomicSettings>>, Pick<BucketOptions<T>, 'codec'> {}
+  extends AtomicOptions<OpenOptions<AtomicSettings>>, Pick<BucketOptions<T>, 'codec' | 'schema'> {}

@@ -1,10 +1,37 @@
 // The options and results of the client's calls. `client-api.ts` and `bucket-api.ts` have the calls themselves.
 
+import type { DecodeError } from '../errors/errors.ts'
+
 /** A number of replicas. */
 export type Level = number | 'one' | 'quorum' | 'all'
 
-/** A number in the option's own unit, or text with units: `500ms`, `60s`, `5m`, `1h30m`, `7d`, `2w`. */
-export type Duration = number | string
+/**
+ * A number in the option's own unit, text with units (`500ms`, `60s`, `5m`, `1h30m`, `7d`, `2w`), or a
+ * `Temporal.Duration` without months or years. A day has 24 hours.
+ */
+export type Duration = number | string | TemporalDuration
+
+// Temporal's types are declared by their shape, so that a program compiles whether or not its `lib` has them.
+
+/** A `Temporal.Duration`. */
+export interface TemporalDuration {
+  readonly [Symbol.toStringTag]: 'Temporal.Duration'
+  readonly years: number
+  readonly months: number
+  readonly weeks: number
+  readonly days: number
+  readonly hours: number
+  readonly minutes: number
+  readonly seconds: number
+  readonly milliseconds: number
+  readonly microseconds: number
+  readonly nanoseconds: number
+}
+
+/** A `Temporal.Instant` or `Temporal.ZonedDateTime`. */
+export interface TemporalTime {
+  readonly epochMilliseconds: number
+}
 
 export interface ClientOptions {
   /**
@@ -111,6 +138,21 @@ export interface GetOptions extends CallOptions {
   readonly context?: string | null | undefined
 }
 
+/** Gets the error for a stored value that the handle cannot use. It may throw to end the call, and a promise is awaited. */
+export type OnDecodeError = (error: DecodeError) => unknown
+
+export interface DecodeOptions {
+  /**
+   * Lets `getMany`, `entries`, `page`, `changes` and `watch` go on without a value that the codec cannot read or the
+   * schema refuses. `getMany` has `undefined` in its place, and the others leave its key out. If the key has other
+   * siblings, they are returned, with a context that still covers the bad one. Default: the handle's, except in a
+   * transaction. Without one, the call throws.
+   */
+  readonly onDecodeError?: OnDecodeError | undefined
+}
+
+export interface GetManyOptions extends CallOptions, DecodeOptions {}
+
 /** What is stored beside a value. */
 export interface ValueOptions extends CallOptions {
   /**
@@ -119,10 +161,10 @@ export interface ValueOptions extends CallOptions {
    */
   readonly ttl?: Duration | null | undefined
   /**
-   * The expiry as a date or milliseconds since 1970, instead of `ttl`. Null means no expiry. A past time expires at
-   * once, but one in 1970 is refused, because that is what seconds give.
+   * The expiry as a `Date`, a `Temporal.Instant` or `ZonedDateTime`, or milliseconds since 1970, instead of `ttl`. Null
+   * means no expiry. A past time expires at once, but one in 1970 is refused, because that is what seconds give.
    */
-  readonly expiresAt?: Date | number | null | undefined
+  readonly expiresAt?: Date | TemporalTime | number | null | undefined
   /**
    * Metadata to store with the value, at most 8 KiB. Names are case-insensitive and are read back in lower case. A value
    * cannot begin or end with white space.
@@ -207,6 +249,7 @@ export interface RemoveOptions extends ChangeOptions {
  *   error.
  * - If the key is written or deleted meanwhile, the result is returned but not stored, and calls that began meanwhile
  *   start over.
+ * - A value that the codec cannot read or the schema refuses is a miss. It is deleted, and computed again.
  * - If the token may only read, the function runs on a miss that nobody is computing, and nothing is stored.
  */
 export interface ComputeOptions extends ValueOptions {
@@ -262,7 +305,7 @@ export interface LockOptions extends CallOptions {
   readonly timeout?: Duration | undefined
 }
 
-export interface ListOptions extends CallOptions {
+export interface ListOptions extends CallOptions, DecodeOptions {
   readonly prefix?: string | undefined
   /** The most keys to return in all. Default: no limit. */
   readonly limit?: number | undefined
@@ -289,7 +332,7 @@ export interface DeletePrefixOptions extends Omit<CallOptions, 'sloppy'> {
   readonly onHintsPending?: (() => void) | undefined
 }
 
-export interface KeysOptions extends ListOptions {
+export interface KeysOptions extends Omit<ListOptions, 'onDecodeError'> {
   /** Lists what any reachable replica holds, which may be stale. It fails if some keys have no replica in reach. */
   readonly salvage?: boolean | undefined
 }
@@ -301,7 +344,7 @@ export interface PageOptions extends ListOptions {
   readonly cursor?: string | null | undefined
 }
 
-export interface FollowOptions {
+export interface FollowOptions extends DecodeOptions {
   /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal | undefined
   /**
@@ -362,13 +405,42 @@ export interface Codec<T> {
  */
 export type CodecName = 'json' | 'text' | 'bytes' | 'msgpack'
 
+/** A [Standard Schema](https://standardschema.dev) whose input type is `T`, such as one of zod or valibot. */
+export interface Schema<T> {
+  readonly '~standard': {
+    readonly version: 1
+    readonly validate: (value: unknown) => SchemaResult | PromiseLike<SchemaResult>
+    readonly types?: { readonly input: T } | undefined
+  }
+}
+
+export interface SchemaResult {
+  readonly value?: unknown
+  /** Undefined if the value is valid. */
+  readonly issues?: readonly SchemaIssue[] | undefined
+}
+
+export interface SchemaIssue {
+  readonly message: string
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
+}
+
 /** Resolves concurrent values. It gets two or more distinct values, oldest first. */
 export type Merge<T> = (values: T[]) => T
 
 /** The options of a handle. `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the bucket's calls. */
-export interface BucketOptions<T> extends Omit<CallOptions, 'signal'> {
+export interface BucketOptions<T> extends Omit<CallOptions, 'signal'>, DecodeOptions {
   /** How values are converted to bytes. Default: `json`. */
   readonly codec?: CodecName | Codec<T> | undefined
+  /**
+   * Checks each value that is written or read, and gives the handle its input type. The handle stores and returns the
+   * value itself, so defaults and transformations do not apply. A write throws `bad-value`, also if only the value that
+   * the codec would read back is wrong, and a read throws a `DecodeError`. The error's `cause.issues` are the schema's.
+   *
+   * `add` and `setFields` check only the elements and fields that they are given. What a node computes, such as a sum
+   * or a map after `removeFields`, is checked when it is read.
+   */
+  readonly schema?: Schema<T> | undefined
   /** Resolves siblings to one value. Without it, a read returns the newest value, and `update` throws. */
   readonly merge?: Merge<T> | undefined
   /**
@@ -474,7 +546,7 @@ export interface WriteResult {
 export type ChangeResult = Pick<WriteResult, 'context' | 'receipt'>
 
 /** The elements of a set, or the names of a map's fields. */
-export type Names = readonly string[] | ReadonlySet<string>
+export type Names<Name extends string = string> = readonly Name[] | ReadonlySet<Name>
 
 export interface BucketSettings {
   readonly n: number

@@ -2,7 +2,7 @@
 // over on its own. `keys/long-poll.ts` sends the polls.
 
 import { onAbort } from '../abort.ts'
-import { checkName, invalid, millisecondsOf, shown, shownKey } from '../arguments.ts'
+import { checkName, checkType, invalid, millisecondsOf, shown, shownKey } from '../arguments.ts'
 import { feedRequest, jsonReplyOf } from '../transport/http.ts'
 import { HiddenRecords, itemsOf, type ListedPage } from './listing.ts'
 import { poll, type Poll, pollKey, type PollOptions } from '../keys/long-poll.ts'
@@ -46,8 +46,7 @@ async function* follow<T>(
   const waitMs = Math.round(millisecondsOf(wait, 1000))
   if (!(waitMs >= 1 && waitMs <= WAIT_MS.max))
     throw invalid(`wait must be from 1ms to 60s, as seconds or a duration such as "20s" (got ${shown(wait)})`)
-  if (onError !== undefined && typeof onError !== 'function')
-    throw invalid(`onError must be a function (got ${shown(onError)})`)
+  checkType('onError', onError, 'function')
   session.checkCall(describe, false, given)
   const { signal } = ended
   const hasEnded = (): boolean => given?.aborted === true || signal.aborted || session.closing.signal.aborted
@@ -106,16 +105,28 @@ interface FeedPage extends ListedPage {
   readonly more: boolean
 }
 
+interface DeliveredPage extends FeedPage {
+  /**
+   * Takes the page back, and makes the next one end before `key`, or hold only `key`. Only a node can make a cursor, so
+   * this is how a consumer gets one that skips a single key. Returns false if the page has no other key.
+   */
+  readonly isolate: (key: string) => boolean
+}
+
 export function followFeed(
   session: Session,
   bucket: string,
   options: Endable<ChangesOptions>,
-): AsyncGenerator<FeedPage> {
-  const { prefix, shard, pageSize: limit = 1000 } = options
+): AsyncGenerator<DeliveredPage> {
+  const { prefix, shard, pageSize = 1000 } = options
+  checkType('cursor', options.cursor ?? undefined, 'string')
+  checkType('shard', shard, 'string')
+  checkType('pageSize', pageSize, 'number')
   if (prefix !== undefined) checkName('prefix', prefix)
   const describe = (): string => `following the changes of bucket ${shown(bucket)}`
   const path = `/v1/changes/${encodeURIComponent(bucket)}`
   let cursor = options.cursor ?? undefined
+  let limit = pageSize
   // The first request does not wait, so that a consumer learns at once that it has caught up.
   let isCaughtUp = false
   const send: Poll<FeedPage & { ok: true }>['send'] = async (endpoint, waitMs, timeoutMs, signal) => {
@@ -142,8 +153,17 @@ export function followFeed(
   return follow(session, describe, options, async (polling) => {
     const page = await poll(session, { describe, route: null, send }, isCaughtUp ? polling : { ...polling, waitMs: 0 })
     const keys = await records.visibleKeys(page.keys, polling)
+    const asked = { cursor, limit }
     cursor = page.cursor
+    limit = pageSize
     isCaughtUp = !page.more
-    return { ...page, keys }
+    const isolate = (key: string): boolean => {
+      if (keys.length === 1 || asked.limit === 1) return false
+      cursor = asked.cursor
+      limit = Math.max(1, Math.min(asked.limit - 1, page.keys.indexOf(key)))
+      isCaughtUp = false
+      return true
+    }
+    return { ...page, keys, isolate }
   })
 }

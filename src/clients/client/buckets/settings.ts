@@ -9,7 +9,7 @@ import {
   settingNamed,
 } from '../../../core/membership/bucket-settings.ts'
 import { BUCKET_SETTING_SEPARATORS, plainName } from '../../../support/spelling/match.ts'
-import { invalid, millisecondsOf, shown } from '../arguments.ts'
+import { invalid, isTemporalDuration, millisecondsOf, shown } from '../arguments.ts'
 import { ConflictError } from '../errors/errors.ts'
 import { type Fields, isRecord } from '../operations.ts'
 import type { BucketSettings } from '../api/types.ts'
@@ -24,11 +24,13 @@ export function canonicalSettings(given: unknown): Fields {
   if (!isRecord(given)) throw invalid(`the settings must be an object (got ${shown(given)})`)
   const entries = Object.entries(given).filter(([, value]) => value !== undefined)
   return Object.fromEntries(
-    entries.map(([spelling, value]) => {
+    entries.map(([spelling, raw]) => {
       const plain = plainName(spelling, BUCKET_SETTING_SEPARATORS)
       const name = plain === 'ttl' ? 'ttlSeconds' : SETTING_NAMES.find((known) => known.toLowerCase() === plain)
-      // JSON would turn it into null, which means no limit.
-      if (Number.isNaN(value)) throw invalid(`the setting ${shown(spelling)} cannot be NaN`)
+      const value = isTemporalDuration(raw) ? `${Math.round(millisecondsOf(raw, 1))}ms` : raw
+      // JSON would drop a function, and turn NaN into null, which means no limit.
+      if (Number.isNaN(value) || (value !== null && !['string', 'number', 'boolean'].includes(typeof value)))
+        throw invalid(`the setting ${shown(spelling)} cannot be ${shown(value)}`)
       if (name === undefined) return [spelling, value]
       return [name, typeof value === 'string' ? valueOf(name, value.trim().toLowerCase()) : value]
     }),

@@ -1,5 +1,6 @@
 // The errors that the client throws. The class says what the caller can do about it, and `code` names the exact cause.
 
+import { inspect } from 'node:util'
 import { isNativeError } from 'node:util/types'
 import type { ErrorCode, KnownErrorCode } from './error-codes.ts'
 
@@ -92,9 +93,23 @@ export class StorageFullError extends QuorateError {
   override readonly name: string = 'StorageFullError'
 }
 
-/** The bucket's codec cannot read a stored value. */
+/** The handle's codec cannot read a stored value, or its schema refuses it. `set` and `delete` still work on the key. */
 export class DecodeError extends QuorateError {
   override readonly name: string = 'DecodeError'
+  readonly bucket: string
+  readonly key: string
+  /** Only if `changes` throws it: the cursor from which the feed goes on without this value, and misses no other. */
+  declare readonly cursor?: string
+
+  constructor(
+    code: ErrorCode,
+    message: string,
+    details: ErrorDetails & { readonly bucket?: string; readonly key?: string } = {},
+  ) {
+    super(code, message, details)
+    this.bucket = details.bucket ?? ''
+    this.key = details.key ?? ''
+  }
 }
 
 /** The call was made after `close()`. */
@@ -144,7 +159,7 @@ export function errorClassOf(status: number): typeof QuorateError {
 
 export function messageOf(error: unknown): string {
   // Under Jest, Node's own errors are not instances of the global `Error`.
-  if (!(error instanceof Error) && !isNativeError(error)) return String(error)
+  if (!(error instanceof Error) && !isNativeError(error)) return typeof error === 'string' ? error : inspect(error)
   const causes = error.message === '' && 'errors' in error ? error.errors : null
   return Array.isArray(causes) ? causes.map(messageOf).join(', ') : error.message
 }

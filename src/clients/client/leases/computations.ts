@@ -2,13 +2,16 @@
 // lease reads, the wait for another holder, and the computation. A flight yields bytes, so that each caller decodes a
 // value of its own.
 //
+// A cached value that the caller cannot decode is a miss. A node grants no lease for a key that has a fresh value, so the
+// flight first deletes it.
+//
 // Invariant: a call shares no flight that began before a write of the key by this client. If it joins a computation
 // whose lease write is then refused, it starts over, because the write that voided the lease may have preceded the call.
 
 import { shownKey } from '../arguments.ts'
 import { onAbort } from '../abort.ts'
 import type { Call } from '../routing/call.ts'
-import { AbortError, ClosedError, InvalidRequestError, isConflict } from '../errors/errors.ts'
+import { AbortError, AuthError, ClosedError, InvalidRequestError, isConflict } from '../errors/errors.ts'
 import { sendLeaseRequest } from '../keys/key-operations.ts'
 import {
   type Content,
@@ -29,6 +32,8 @@ export interface Computation {
   readonly put: Operation
   /** Runs the user's function and encodes its result. */
   readonly compute: () => Promise<Content | undefined>
+  /** Whether the caller can decode the cached values. */
+  readonly canDecode: (values: readonly StoredSibling[]) => Promise<boolean>
   /** The time limit of each request. */
   readonly timeoutMs: number | undefined
   readonly signal: AbortSignal | undefined
@@ -59,6 +64,8 @@ const CLOSE_GRACE_MS = 3000
 /** How long a lease is renewed. A computation that takes longer may be stuck, so its lease is left to expire. */
 const HOLD_MS_MAX = 60_000
 const RENEWALS_PER_LEASE = 3
+/** How often a flight deletes a value that it cannot decode. Another program may keep storing such values. */
+const DELETES_MAX = 2
 
 export class Computations {
   readonly #session: Session
@@ -78,14 +85,18 @@ export class Computations {
     const id = keyId(get.bucket, get.key)
     // If another caller's function throws, this caller tries once more. After a second failure it throws that error, so
     // that callers do not each retry in turn during an outage.
-    for (let failures = 0; ;) {
+    for (let failures = 0, mayJoin = true; ;) {
       if (signal?.aborted) throw aborted(get, signal)
-      const joined = this.#flights.get(id)
+      const joined: Flight | undefined = mayJoin ? this.#flights.get(id) : undefined
       const isLate = joined?.state.isComputing === true
       const outcome = await follow(joined ?? this.#start(id, computation), computation)
       if (outcome.type === 'threw') {
         if (joined === undefined || ++failures > 1) throw outcome.error
-      } else if (outcome.type === 'value' || !isLate) return outcome.values
+      } else if (outcome.type === 'value' || !isLate) {
+        if (joined === undefined || (await computation.canDecode(outcome.values))) return outcome.values
+        // The flight belongs to a handle with another codec or schema.
+        mayJoin = false
+      }
     }
   }
 
@@ -128,9 +139,7 @@ export class Computations {
   }
 
   async #runFlight(computation: Computation, state: FlightState, leave: () => void): Promise<Outcome> {
-    let read = await this.#send(computation, computation.get, true)
-    while (read.lease?.isPending && state.callers > 0) read = await this.#readAgain(computation)
-    const { values, lease } = read
+    const { values, lease } = await this.#readDecodable(computation, state)
     const token = lease?.token
     if (values.length > 0 || lease?.isNegative) {
       if (token !== undefined) this.#track(this.#refresh(computation, this.#hold(computation, token, leave)))
@@ -145,6 +154,33 @@ export class Computations {
     }
     state.isComputing = true
     return this.#compute(computation, holder)
+  }
+
+  /** Reads until the key has a value that the caller can decode, or a miss that nobody else is computing. */
+  async #readDecodable(computation: Computation, state: FlightState): Promise<Success> {
+    for (let deletes = 0; ; deletes++) {
+      let read = await this.#send(computation, computation.get, deletes === 0)
+      while (read.lease?.isPending && state.callers > 0) read = await this.#readAgain(computation)
+      if (await computation.canDecode(read.values)) return read
+      // The condition spares the lease of a process that has deleted the value first. It cannot match a value that is
+      // stale, or that a majority has evicted, so the second delete has none.
+      const ifMatch = deletes === 0 ? (read.etag ?? undefined) : undefined
+      const needsDelete = read.lease?.token === undefined && deletes < DELETES_MAX
+      if (!needsDelete || !(await this.#delete(computation, ifMatch))) return { ...read, values: NO_VALUES }
+    }
+  }
+
+  /** Deletes a value that cannot be decoded. Returns whether another read may get the lease. */
+  async #delete(computation: Computation, ifMatch: string | undefined): Promise<boolean> {
+    const { bucket, key, sloppy, expectConflict } = computation.put
+    try {
+      await this.#send(computation, { op: 'delete', bucket, key, w: 'quorum', sloppy, expectConflict, ifMatch })
+      return true
+    } catch (error) {
+      if (isConflict(error, 'precondition-failed')) return true
+      if (!(error instanceof AuthError)) computation.onError?.(error)
+      return false
+    }
   }
 
   async #readAgain(computation: Computation): Promise<Success> {

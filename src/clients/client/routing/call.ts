@@ -119,6 +119,19 @@ export class Call {
     if (this.stopped !== null) throw this.stopped
   }
 
+  /** Waits for the user's code, and rejects as soon as the call stops. */
+  async waitFor<T>(work: T | PromiseLike<T>): Promise<T> {
+    try {
+      return await new Promise<T>((resolve, reject) => {
+        this.onStop = reject
+        if (this.stopped !== null) reject(this.stopped)
+        Promise.resolve(work).then(resolve, reject)
+      })
+    } finally {
+      this.onStop = null
+    }
+  }
+
   /** Waits for `ms`, or until one of `events` resolves or the call stops. */
   async pause(ms: number, events: readonly Promise<unknown>[] = []): Promise<void> {
     let timer: NodeJS.Timeout | undefined

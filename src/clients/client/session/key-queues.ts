@@ -110,14 +110,10 @@ export class KeyQueues {
     const callbacks = this.#callbacks.get(id) ?? new Set()
     this.#callbacks.set(id, callbacks.add(own))
     try {
-      return await new Promise<T>((resolve, reject) => {
-        call.onStop = reject
-        const result = callback()
-        if (!isRecord(result) || typeof result['then'] !== 'function') callbacks.delete(own)
-        Promise.resolve(result).then(resolve, reject)
-      })
+      const result = callback()
+      if (!isRecord(result) || typeof result['then'] !== 'function') callbacks.delete(own)
+      return await call.waitFor(result)
     } finally {
-      call.onStop = null
       callbacks.delete(own)
       if (this.#callbacks.get(id)?.size === 0) this.#callbacks.delete(id)
     }

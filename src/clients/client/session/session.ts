@@ -2,7 +2,7 @@
 // JSON request to any node.
 
 import { inClientTerms } from './advice.ts'
-import { invalid, timeoutMsOf } from '../arguments.ts'
+import { beforeWrite, invalid, timeoutMsOf } from '../arguments.ts'
 import type { Step } from '../routing/attempts.ts'
 import { Call, type CallSpec } from '../routing/call.ts'
 import { ContendedKeys } from '../routing/contended-keys.ts'
@@ -100,7 +100,7 @@ export class Session {
       const outcome = isWrite ? 'not-applied' : undefined
       throw new ClosedError('closed', `${describe()} failed: the client is closed`, { outcome })
     }
-    if (signal !== undefined && typeof signal?.addEventListener !== 'function')
+    if (signal !== undefined && (typeof signal?.addEventListener !== 'function' || !('aborted' in signal)))
       throw invalid('signal must be an AbortSignal')
   }
 
@@ -121,8 +121,11 @@ export class Session {
     { timeout, signal, explain = inClientTerms, isPatient = false }: CallTerms,
     work: (call: Call) => Promise<T>,
   ): Promise<T> {
-    this.checkCall(describe, isWrite, signal)
-    const timeoutMs = timeout === undefined ? this.timeoutMs : timeoutMsOf(timeout)
+    const check = (): number => {
+      this.checkCall(describe, isWrite, signal)
+      return timeout === undefined ? this.timeoutMs : timeoutMsOf(timeout)
+    }
+    const timeoutMs = isWrite ? beforeWrite(check) : check()
     this.#calls++
     const spec = { describe, isWrite, timeoutMs, signal, explain, failsFast: this.#failsFast && !isPatient }
     const running = new Call(spec, this.topology).run(work, this.#endCall)

@@ -45,6 +45,6 @@ export function recordedResult(bucket: string, key: string, { value }: StoredSib
     return deserialize(Buffer.from(result, 'base64'))
   } catch (error) {
     const message = `the record ${shownKey(bucket, key)} of an earlier transaction cannot be decoded: ${messageOf(error)}`
-    throw new DecodeError('decode-failed', message, { outcome: 'unknown', cause: error })
+    throw new DecodeError('decode-failed', message, { bucket, key, outcome: 'unknown', cause: error })
   }
 }

@@ -1,27 +1,29 @@
 // One run of a transaction's function. It notes what the function reads and keeps what it writes, but commits nothing.
 
 import type { Transaction } from '../api/bucket-api.ts'
-import { beforeWrite, checkFlag, checkName, invalid, shownKey } from '../arguments.ts'
+import { beforeWrite, checkFlag, checkName, checkOptions, checkType, invalid, shownKey } from '../arguments.ts'
 import type { Call } from '../routing/call.ts'
 import { ConflictError } from '../errors/errors.ts'
 import { type Expiry, keptExpiry } from '../keys/kept-expiry.ts'
-import type { Operation, StoredSibling, Success } from '../operations.ts'
+import type { Content, Operation, StoredSibling, Success } from '../operations.ts'
+import { allChecks, type PendingCheck } from '../values/schemas.ts'
 import { digitsOf, INCREMENT_TYPE, predictedSibling } from '../values/stored-forms.ts'
 import { roundingError } from '../values/values.ts'
 import { clock } from '../time.ts'
 import { recordedResult, recordPut } from './transaction-record.ts'
 import type { Reads } from './transaction-request.ts'
-import type { TransactionIncrementOptions, TransactionSetOptions } from '../api/types.ts'
+import type { DecodeOptions, OnDecodeError, TransactionIncrementOptions, TransactionSetOptions } from '../api/types.ts'
 
 /** What a transaction needs of its bucket's handle. The functions that return an operation check their arguments. */
 export interface TransactionBucket<T> {
   readonly name: string
   keysOf(keys: Iterable<string>): string[]
   read(call: Call, key: string): Promise<Success>
-  decode(key: string, stored: readonly StoredSibling[]): T | undefined
+  decode(key: string, stored: readonly StoredSibling[], onError?: OnDecodeError): Promise<T | undefined>
   /** The numbers in these values that `decode` rounds. */
   roundedNumbers(stored: readonly StoredSibling[]): readonly string[]
-  put(key: string, value: T, options: TransactionSetOptions): Operation
+  put(key: string, value: T, options: TransactionSetOptions): Operation & { readonly content: Content }
+  checkWrite(key: string, value: T, content: Content): PendingCheck
   increment(key: string, by: number | bigint, options: TransactionIncrementOptions): Operation
   /** Throws if an increment would misread the value that the codec stored. Null if this codec needs no check. */
   readonly checkIncrement: ((key: string, stored: readonly StoredSibling[]) => void) | null
@@ -72,7 +74,7 @@ export async function runFunction<T, R>(
     }
     call.throwIfStopped()
   }
-  const [outcome] = await Promise.allSettled([(async () => body(run.tx))()])
+  const [outcome] = await Promise.allSettled([run.perform(body)])
   const { reads, writes } = await run.end(outcome.status === 'fulfilled')
   if (recordKey !== null && outcome.status === 'fulfilled' && writes.length > 0)
     writes.push(beforeWrite(() => recordPut(bucket.name, recordKey, outcome.value)))
@@ -90,6 +92,8 @@ class Run<T> {
   readonly #keepingExpiry = new Set<string>()
   /** By key, the numbers that the function has been given with other digits. */
   readonly #rounded = new Map<string, readonly string[]>()
+  /** The checks of the values that the function has set. */
+  readonly #checks: PendingCheck[] = []
   #hasEnded = false
   /** Whether the codec has read a field that is unknown until an earlier function's write commits. */
   #needsEarlierCommit = false
@@ -98,9 +102,11 @@ class Run<T> {
 
   readonly tx: Transaction<T> = {
     get: (key: string) => this.#get(key),
-    getMany: async (keys: Iterable<string>) => {
+    getMany: async (keys: Iterable<string>, options: DecodeOptions = {}) => {
       this.#checkOpen()
-      return Promise.all(this.#bucket.keysOf(keys).map((key) => this.#get(key)))
+      checkOptions(options, ['onDecodeError'])
+      checkType('onDecodeError', options.onDecodeError, 'function')
+      return Promise.all(this.#bucket.keysOf(keys).map((key) => this.#get(key, options.onDecodeError)))
     },
     set: (key, value, options = {}) => this.#set(key, value, options),
     delete: (key) => this.#write(key, () => ({ op: 'delete', bucket: this.#bucket.name, key })),
@@ -111,6 +117,14 @@ class Run<T> {
     this.#bucket = bucket
     this.#call = call
     this.#start = start
+  }
+
+  /** Runs the function. A value that an asynchronous schema refuses counts as the function's own error. */
+  async perform<R>(body: (tx: Transaction<T>) => R | PromiseLike<R>): Promise<R> {
+    const result = await body(this.tx)
+    this.#hasEnded = true
+    await allChecks(this.#checks)
+    return result
   }
 
   /**
@@ -181,6 +195,7 @@ class Run<T> {
     this.#write(key, () => {
       const put = this.#bucket.put(key, value, options)
       checkFlag('keepTtl', options.keepTtl)
+      this.#checks.push(this.#bucket.checkWrite(key, value, put.content))
       // After this run's own writes, the key has the expiry of the first that gave it a value.
       const creating = earlier.find(({ op }) => op !== 'delete')
       return options.keepTtl === true && creating !== undefined ? withExpiry(put, creating) : put
@@ -202,18 +217,20 @@ class Run<T> {
     }
   }
 
-  async #get(key: string): Promise<T | undefined> {
+  async #get(key: string, onDecodeError?: OnDecodeError): Promise<T | undefined> {
     this.#checkOpen()
     checkName('key', key)
     const writes = [...(this.#writes.get(key) ?? [])]
     const isReplaced = writes[0] !== undefined && writes[0].op !== 'increment'
+    if (isReplaced) await allChecks(this.#checks)
     let stored = isReplaced ? [] : (await this.stateOf(key)).values
     for (const write of writes) {
       if (write.op === 'increment') this.#bucket.checkIncrement?.(key, stored)
       stored = applied(stored, write)
     }
     const isUncommitted = !isReplaced && this.#start.writes.some((write) => write.key === key)
-    const value = this.#bucket.decode(key, isUncommitted ? stored.map((sibling) => this.#watched(sibling)) : stored)
+    const visible = isUncommitted ? stored.map((sibling) => this.#watched(sibling)) : stored
+    const value = await this.#bucket.decode(key, visible, onDecodeError)
     const rounded = this.#bucket.roundedNumbers(stored)
     if (rounded.length > 0) this.#rounded.set(key, rounded)
     return value

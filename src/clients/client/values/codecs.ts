@@ -5,7 +5,7 @@
 import { ownedBytes } from '../../../owned.ts'
 import { Packr } from 'msgpackr'
 import { unpack } from '../../../support/message-pack.ts'
-import { invalid, shown } from '../arguments.ts'
+import { checkHeaderText, invalid, shown } from '../arguments.ts'
 import { checkJsonPart, checkMessagePack } from './losses.ts'
 import {
   digitsOf,
@@ -108,8 +108,10 @@ function decodeMessagePack(bytes: Uint8Array, labels: Labels): unknown {
 export function codecOf<T>(codec: CodecName | Codec<T> = 'json'): Codec<T> {
   // The caller's type parameter is a claim about the stored values, which a built-in codec cannot check.
   if (typeof codec === 'string' && Object.hasOwn(CODECS, codec)) return CODECS[codec] as Codec<T>
-  if (typeof codec === 'object' && typeof codec?.encode === 'function' && typeof codec.decode === 'function')
+  if (typeof codec === 'object' && typeof codec?.encode === 'function' && typeof codec.decode === 'function') {
+    checkHeaderText("the codec's contentType", codec.contentType ?? undefined)
     return codec
+  }
   const names = Object.keys(CODECS).join(', ')
   throw invalid(`codec must be one of: ${names}, or an object with encode and decode (got ${shown(codec)})`)
 }

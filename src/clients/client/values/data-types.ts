@@ -1,6 +1,6 @@
 // Checks and encodes the arguments of increments and of changes to sets and maps, and decodes their values.
 
-import { invalid, shown } from '../arguments.ts'
+import { invalid, isIterable, shown } from '../arguments.ts'
 import { encodeJson } from './codecs.ts'
 import { isPropertyName } from './losses.ts'
 import { messageOf } from '../errors/errors.ts'
@@ -21,8 +21,7 @@ export function integerOf(json: unknown): number | bigint | undefined {
 }
 
 export function namesOf(what: string, names: unknown): readonly string[] {
-  const list =
-    typeof names === 'object' && names !== null && Symbol.iterator in names ? [...(names as Iterable<unknown>)] : null
+  const list = isIterable(names) ? [...names] : null
   if (list?.every((name) => typeof name === 'string')) return list
   throw invalid(`${what} must be an array of strings (got ${shown(names)})`)
 }

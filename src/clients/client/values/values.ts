@@ -1,16 +1,36 @@
-// Converts between a bucket's typed values and what is stored: encodes a value with its options, and decodes, collapses
-// and merges siblings.
+// Converts between a bucket's typed values and what is stored: encodes a value with its options, decodes, collapses
+// and merges siblings, and checks both directions against the handle's schema.
 
 import { isDeepStrictEqual } from 'node:util'
-import { checkHeaderName, checkHeaderText, invalid, shown, shownKey, ttlMsOf } from '../arguments.ts'
+import {
+  checkHeaderName,
+  checkHeaderText,
+  checkType,
+  epochMsOf,
+  invalid,
+  shown,
+  shownKey,
+  ttlMsOf,
+} from '../arguments.ts'
 import { codecOf } from './codecs.ts'
-import { dataTypeValueOf } from './data-types.ts'
-import { ConflictError, DecodeError, messageOf } from '../errors/errors.ts'
+import { dataTypeValueOf, type ElementChange } from './data-types.ts'
+import { ConflictError, DecodeError, InvalidRequestError, messageOf } from '../errors/errors.ts'
 import { opaqueKindOf, roundedNumbersIn } from './losses.ts'
 import { ownedBytes } from '../../../owned.ts'
 import { type Content, isRecord, NO_META, type Operation, type StoredSibling } from '../operations.ts'
+import { allChecks, concerning, type PendingCheck, schemaOf, validate } from './schemas.ts'
 import { digitsOf, INCREMENT_TYPE, isTextType, predictedSibling } from './stored-forms.ts'
-import type { BucketOptions, Codec, Duration, Entry, Merge, Sibling, ValueOptions } from '../api/types.ts'
+import type {
+  BucketOptions,
+  Codec,
+  Duration,
+  Entry,
+  Merge,
+  OnDecodeError,
+  Schema,
+  Sibling,
+  ValueOptions,
+} from '../api/types.ts'
 
 export type Resolved<T> = Pick<Entry<T>, 'key' | 'value' | 'siblings' | 'expiresAt' | 'meta'>
 
@@ -18,16 +38,17 @@ export class Values<T> {
   readonly #bucket: string
   readonly #codec: Codec<T>
   readonly #merge: Merge<T> | undefined
+  readonly #schema: Schema<T> | undefined
   readonly #isOwnCodec: boolean
   /** Whether the codec may store a value as bytes that a node would mistake for the digits of another number. */
   readonly mayStoreAmbiguousDigits: boolean
 
-  constructor(bucket: string, { codec, merge }: BucketOptions<T>) {
-    if (merge !== undefined && typeof merge !== 'function')
-      throw invalid(`merge must be a function from an array of values to one value (got ${shown(merge)})`)
+  constructor(bucket: string, { codec, merge, schema }: BucketOptions<T>) {
+    checkType('merge', merge, 'function')
     this.#bucket = bucket
     this.#codec = codecOf(codec)
     this.#merge = merge
+    this.#schema = schemaOf(schema)
     this.#isOwnCodec = typeof codec === 'object'
     this.mayStoreAmbiguousDigits = codec !== 'bytes' && !isTextType(this.#codec.contentType ?? '')
   }
@@ -36,7 +57,34 @@ export class Values<T> {
     const { contentType = this.#codec.contentType ?? 'application/octet-stream', contentEncoding, meta } = options
     checkHeaderText('contentType', contentType)
     checkHeaderText('contentEncoding', contentEncoding)
-    return { bytes: this.#bytesOf(key, value), contentType, contentEncoding, meta: meta && metaOf(meta) }
+    return { bytes: this.#bytesOf(key, value), contentType, contentEncoding, meta: metaOf(meta) }
+  }
+
+  /**
+   * Checks a value that is to be written as `content`. If it would be read back as another value, as a `Date` is from
+   * JSON, that one must pass too, or the write would make the key unreadable.
+   */
+  checkWrite(key: string, value: T, content: Content): PendingCheck {
+    const schema = this.#schema
+    if (schema === undefined) return undefined
+    const refusal = (cause: unknown): Error => this.#unstorable(key, cause)
+    let readBack = value
+    try {
+      readBack = this.#decodeCopy(predictedSibling(content))
+    } catch {
+      // The caller may store bytes for another reader, such as compressed ones.
+    }
+    // The copy is checked, because the caller may change its value while an asynchronous schema runs.
+    if (isDeepStrictEqual(readBack, value)) return validate(schema, readBack, refusal)
+    const afterDecoding = (cause: unknown): Error => this.#unstorable(key, cause, 'as the codec would read it back, ')
+    return allChecks([validate(schema, value, refusal), validate(schema, readBack, afterDecoding)])
+  }
+
+  /** Checks the elements that a change adds to a set, or the fields that it sets in a map. */
+  checkChange(key: string, { verb, json }: ElementChange): PendingCheck {
+    if (this.#schema === undefined || verb === 'remove') return undefined
+    const part = Object(JSON.parse(json)) as object
+    return validate(this.#schema, part, (cause) => this.#unstorable(key, cause), concerning(part))
   }
 
   /**
@@ -80,33 +128,80 @@ export class Values<T> {
         return Buffer.from(new Uint8Array(encoded.buffer, encoded.byteOffset, encoded.byteLength))
       throw new TypeError(`encode must return a string or a Uint8Array (got ${shown(encoded)})`)
     } catch (error) {
-      throw invalid(
-        `the value for ${shownKey(this.#bucket, key)} cannot be stored: ${messageOf(error)}`,
-        'bad-value',
-        error,
-      )
+      throw this.#unstorable(key, error)
     }
   }
 
-  /** Returns only the value, and decodes no sibling that it does not need. */
-  value(key: string, stored: readonly StoredSibling[]): T | undefined {
-    const distinct = distinctOf(stored)
-    const newest = distinct.at(-1)
-    if (newest === undefined) return undefined
-    if (this.#merge === undefined || distinct.length === 1) return this.#decode(key, newest)
-    const merged = this.#merge(distinct.map((sibling) => this.#decode(key, sibling)))
-    if (merged === undefined)
-      throw invalid(`merge returned undefined for ${shownKey(this.#bucket, key)}; it must return a value`)
-    return merged
+  #unstorable(key: string, cause: unknown, lead = ''): Error {
+    const message = `the value for ${shownKey(this.#bucket, key)} cannot be stored: ${lead}${messageOf(cause)}`
+    return new InvalidRequestError('bad-value', message, { outcome: 'not-applied', cause })
   }
 
-  resolve(key: string, stored: readonly StoredSibling[]): Resolved<T> {
+  /**
+   * Returns only the value, and decodes no sibling that it does not need. With `onError`, a sibling that cannot be
+   * decoded is reported and left out.
+   */
+  async value(key: string, stored: readonly StoredSibling[], onError?: OnDecodeError): Promise<T | undefined> {
     const distinct = distinctOf(stored)
-    const siblings = distinct.map((sibling): Sibling<T> => ({ ...sibling, value: this.#decode(key, sibling) }))
+    if (this.#merge !== undefined && distinct.length > 1) return (await this.resolve(key, distinct, onError)).value
+    for (const sibling of distinct.toReversed()) {
+      try {
+        const value = this.#decode(key, sibling)
+        if (this.#schema !== undefined) await this.#checkRead(key, value)
+        return value
+      } catch (error) {
+        await report(error, onError)
+      }
+    }
+    return undefined
+  }
+
+  /**
+   * Returns the value with its siblings. `onError` acts as in `value`. For an update, the merged value is not checked,
+   * so that its function can correct it.
+   */
+  async resolve(
+    key: string,
+    stored: readonly StoredSibling[],
+    onError?: OnDecodeError,
+    isForUpdate = false,
+  ): Promise<Resolved<T>> {
+    const readable: StoredSibling[] = []
+    const siblings: Sibling<T>[] = []
+    for (const sibling of distinctOf(stored)) {
+      try {
+        const value = this.#decode(key, sibling)
+        if (this.#schema !== undefined) await this.#checkRead(key, value)
+        readable.push(sibling)
+        siblings.push({ ...sibling, value })
+      } catch (error) {
+        await report(error, onError)
+      }
+    }
     const newest = siblings.at(-1)
-    // `merge` gets copies of its own, so it may change its arguments.
-    const value = siblings.length > 1 && this.#merge !== undefined ? this.value(key, distinct) : newest?.value
+    let value = newest?.value
+    if (this.#merge !== undefined && siblings.length > 1) {
+      // `merge` gets copies of its own, so it may change its arguments.
+      value = this.#merge(readable.map((sibling) => this.#decode(key, sibling)))
+      if (value === undefined)
+        throw invalid(`merge returned undefined for ${shownKey(this.#bucket, key)}; it must return a value`)
+      try {
+        if (!isForUpdate) await this.#checkRead(key, value, 'merged value')
+      } catch (error) {
+        await report(error, onError)
+        value = undefined
+      }
+    }
     return { key, value, siblings, expiresAt: lastExpiryOf(stored), meta: newest?.meta ?? NO_META }
+  }
+
+  #checkRead(key: string, value: T, what = 'value'): PendingCheck {
+    const bucket = this.#bucket
+    const refusal = (cause: unknown): Error => {
+      const message = `the ${what} of ${shownKey(bucket, key)} cannot be used: ${messageOf(cause)}; set or delete the key`
+      return new DecodeError('decode-failed', message, { bucket, key, cause })
+    }
+    return this.#schema && validate(this.#schema, value, refusal)
   }
 
   /**
@@ -177,9 +272,15 @@ export class Values<T> {
     } catch (error) {
       const type = [sibling.contentType, sibling.contentEncoding ?? []].flat().map(shown).join(', ')
       const message = `the value of ${shownKey(this.#bucket, key)} (${type}) cannot be decoded: ${shown(messageOf(error))}; use the codec that wrote it, or "bytes"`
-      throw new DecodeError('decode-failed', message, { cause: error })
+      throw new DecodeError('decode-failed', message, { bucket: this.#bucket, key, cause: error })
     }
   }
+}
+
+/** Hands a `DecodeError` to the caller's function, and throws it if there is none. */
+function report(error: unknown, onError: OnDecodeError | undefined): unknown {
+  if (onError === undefined || !(error instanceof DecodeError)) throw error
+  return onError(error)
 }
 
 /** When the last of a key's values expires. Null if one never does, or if there is none. */
@@ -215,7 +316,8 @@ export function roundingError(bucket: string, key: string, number: string): Erro
   return invalid(`the value of ${shownKey(bucket, key)} cannot be written back: ${loss}; ${advice}`, 'bad-value')
 }
 
-function metaOf(meta: unknown): Record<string, string> {
+function metaOf(meta: unknown): Record<string, string> | undefined {
+  if (meta === undefined || meta === null) return undefined
   if (!isRecord(meta) || opaqueKindOf(meta) !== null)
     throw invalid(`meta must be an object of strings (got ${shown(meta)})`)
   const pairs = new Map<string, string>()
@@ -241,9 +343,11 @@ export function expiryOf(
   }
   if (ttl !== undefined) throw invalid('give either ttl or expiresAt, not both')
   if (expiresAt === null) return { ttlMs: null }
-  const expiresAtMs = typeof expiresAt === 'string' ? Number.NaN : Math.ceil(Number(expiresAt))
+  const expiresAtMs = epochMsOf(expiresAt)
   if (new Date(expiresAtMs).getUTCFullYear() === 1970)
     throw invalid(`an expiresAt of ${expiresAtMs} is a time in 1970; give milliseconds instead of seconds, or use ttl`)
   if (!Number.isNaN(new Date(expiresAtMs).getTime())) return { expiresAtMs }
-  throw invalid(`expiresAt must be a Date, milliseconds since 1970, or null (got ${shown(expiresAt)})`)
+  throw invalid(
+    `expiresAt must be a Date, a Temporal.Instant or ZonedDateTime, milliseconds since 1970, or null (got ${shown(expiresAt)})`,
+  )
 }
