@@ -5,7 +5,7 @@
 // names the conflict mode that it expects; if it is refused, the adapter creates the bucket again. A deleted `siblings`
 // bucket keeps its mode, so there the adapter detects a deletion by the ETag of the settings instead.
 
-import { checkOptions, CLIENT_OPTIONS, invalid } from '../client/arguments.ts'
+import { checkOptions, CLIENT_OPTIONS, invalid, millisecondsOf, shown } from '../client/arguments.ts'
 import { canonicalSettings } from '../client/buckets/settings.ts'
 import { isConflict, QuorateError } from '../client/errors/errors.ts'
 import { OF_ADAPTER } from '../client/session/advice.ts'
@@ -21,6 +21,7 @@ import {
   type ClientOptions,
   type Codec,
   createClient,
+  type Duration,
 } from '../client/index.ts'
 
 export type Urls = string | URL | readonly (string | URL)[]
@@ -119,6 +120,16 @@ export class Connection<T> {
   /** The client's default timeout. */
   get timeoutMs(): number {
     return Reflect.get(this.client, TIMEOUT_MS) as number
+  }
+
+  /** The bucket's settings when they were last seen, or undefined if it was never found configured. */
+  get settings(): BucketSettings | undefined {
+    return this.#lastSeen
+  }
+
+  /** Whether only primary replicas count towards a quorum, whatever the bucket's settings say. */
+  get isStrict(): boolean {
+    return this.#handleOptions.sloppy === false
   }
 
   /** Returns a handle for reads, which create nothing. */
@@ -271,6 +282,21 @@ export class Connection<T> {
 
 export function isUrls(given: unknown): given is Urls {
   return typeof given === 'string' || given instanceof URL || Array.isArray(given)
+}
+
+/**
+ * Converts a library's TTL, in which a number counts in `unit`. It may be a string, because configurations come from
+ * environment variables. As in the libraries' own stores, null and NaN mean that no TTL was given.
+ */
+export function ttlMsIn(
+  unit: 'seconds' | 'milliseconds',
+  ttl: Duration | false | null | undefined,
+): number | undefined {
+  if (ttl === undefined || ttl === null || Number.isNaN(ttl)) return undefined
+  const isNumeric = ttl === false || (typeof ttl === 'string' && !Number.isNaN(Number(ttl)))
+  const ms = millisecondsOf(isNumeric ? Number(ttl) : ttl, unit === 'seconds' ? 1000 : 1)
+  if (!Number.isNaN(ms)) return ms
+  throw invalid(`ttl must be a number of ${unit}, or a duration such as "1h" (got ${shown(ttl)})`)
 }
 
 /** The longest TTL that a node accepts: 100 years. */

@@ -4,43 +4,71 @@
 // writes a marker instead, and a save replaces only what its request had read. A late save thus becomes a sibling of
 // the marker, and a key with a marker among its siblings has no session.
 //
+// @fastify/session regenerates a session under the same key, and an application may log out in that way. If two processes
+// could both end one generation, the merge might keep the one that still has the user. So a change of generation is a
+// conditional write. Other saves have no condition: they cannot bring an earlier generation back.
+//
 // Invariant: a record is written only under a context that covers no marker, and it includes the merge of every record
 // that the context covers.
 
-import { isConflict } from '../client/errors/errors.ts'
-import type { Codec, WriteResult } from '../client/index.ts'
+import { isConflict, QuorateError, TimeoutError, UnavailableError } from '../client/errors/errors.ts'
+import type { Bucket, CallOptions, Codec, Level, SetOptions, WriteResult } from '../client/index.ts'
+import { clock } from '../client/time.ts'
 import { Connection, type ConnectionOptions, ttlOf } from './connection.ts'
+import { PendingWrites } from './pending-writes.ts'
 import {
+  generationOf,
   isMarker,
   isStoredSession,
   lifetimeMs,
   mergeRecords,
   remainingMs,
+  revise,
+  type SessionFields,
   type SessionRecord,
+  type StoredRecord,
   type StoredSession,
 } from './session-record.ts'
+import { sessionKey } from './stored-keys.ts'
 
 /** A logout marker outlives its session by this much. A request that saves even later could revive the session. */
 const MARKER_EXTRA_MS = 3_600_000
 /** How often a merge is repeated when other processes fill the key with siblings between its read and its write. */
 const MERGE_ATTEMPTS_MAX = 10
+/** How long a regeneration is repeated while saves of other processes come between its read and its write. */
+const CONTENTION_MS_MAX = 60_000
+/** A regeneration fails once this many of its writes have had an unknown outcome. */
+const UNKNOWN_OUTCOMES_MAX = 3
+/** How long a regeneration waits for a majority, if the store is set up to work without one. */
+const MAJORITY_WAIT_MS = 2000
 
-const CODEC: Codec<StoredSession> = {
+/** Stands for a value that is neither a record nor a marker. It counts as absent, so a save or a logout replaces it. */
+const UNREADABLE = { unreadable: true } as const
+
+type StoredValue = StoredSession | typeof UNREADABLE
+
+const CODEC: Codec<StoredValue> = {
   contentType: 'application/json',
   encode: (stored) => JSON.stringify(stored),
   decode(bytes) {
-    const value: unknown = JSON.parse(new TextDecoder().decode(bytes))
-    if (!isStoredSession(value)) throw new TypeError('it is not a session; give QuorateStore a bucket of its own')
-    return value
+    try {
+      const value: unknown = JSON.parse(new TextDecoder().decode(bytes))
+      return isStoredSession(value) ? value : UNREADABLE
+    } catch {
+      return UNREADABLE
+    }
   },
 }
 
 export interface SessionState {
   /** The merge of all records, or null if there is none. */
   readonly record: SessionRecord | null
+  /** The records among the key's siblings. */
+  readonly records: readonly StoredRecord[]
   /** The TTL of the session's marker, or null if it has none. */
   readonly markerTtlMs: number | null
   readonly context: string | null
+  readonly etag: string | null
 }
 
 export interface SaveResult {
@@ -50,6 +78,10 @@ export interface SaveResult {
   readonly context: string | null
 }
 
+interface WrittenRecord extends WriteResult {
+  readonly record: SessionRecord
+}
+
 /** The saves that arrived while an earlier one of the same session was being written. */
 interface WaitingSaves {
   readonly records: SessionRecord[]
@@ -57,10 +89,12 @@ interface WaitingSaves {
 }
 
 export class SessionBucket {
-  readonly #connection: Connection<StoredSession>
+  readonly #connection: Connection<StoredValue>
   readonly #defaultTtlMs: number
   /** The sessions that are being saved. Further saves wait, so a process adds at most one sibling at a time. */
   readonly #saving = new Map<string, WaitingSaves | null>()
+  /** Saves wait for these. The client orders the calls of a key, so a save would always get between read and write. */
+  readonly #regenerations = new PendingWrites()
 
   constructor(options: ConnectionOptions, defaultTtlMs: number) {
     this.#connection = new Connection(
@@ -112,11 +146,27 @@ export class SessionBucket {
     }
   }
 
+  /** Replaces the session with `session`, which is of a new generation. Returns null unless it was in `generation`. */
+  async regenerate(
+    id: string,
+    generation: string,
+    session: SessionFields,
+  ): Promise<Pick<WrittenRecord, 'record' | 'context'> | null> {
+    const written = await this.#regenerations.add(id, this.#endGeneration(id, generation, session))
+    if (written === false) return null
+    const { record, context, siblings } = written
+    // The regeneration holds even if the merge fails, because a read merges too.
+    const stored = siblings > 1 ? await this.#merge(id, [record]).catch(() => record) : record
+    return stored !== null && generationOf(id, stored.session) === generationOf(id, session)
+      ? { record, context }
+      : null
+  }
+
   async destroy(id: string): Promise<void> {
     await this.#writeMarker(id, await this.#read(id))
   }
 
-  /** The stored keys, including those of destroyed sessions. */
+  /** The stored keys, including those of destroyed sessions. `load` takes a hashed one in place of its id. */
   async *ids(): AsyncGenerator<string, void> {
     const bucket = await this.#connection.forReads()
     yield* bucket.keys()
@@ -126,20 +176,60 @@ export class SessionBucket {
     return this.#connection.close()
   }
 
-  async #read(id: string): Promise<SessionState> {
+  async #read(id: string, options?: CallOptions): Promise<SessionState> {
     const bucket = await this.#connection.forReads()
-    const { siblings, context } = await bucket.getEntry(id)
-    const values = siblings.map(({ value }) => value)
-    const records = values.filter((value): value is SessionRecord => !isMarker(value))
+    const { siblings, context, etag } = await bucket.getEntry(sessionKey(id), options)
+    const values = siblings.map(({ value }) => value).filter((value): value is StoredSession => value !== UNREADABLE)
+    const records = values.filter((value): value is StoredRecord => !isMarker(value))
     const markerTtls = values.filter(isMarker).map(({ ttlMs }) => ttlMs)
     return {
       record: records.length > 0 ? mergeRecords(records) : null,
+      records,
       markerTtlMs: markerTtls.length > 0 ? Math.max(...markerTtls) : null,
       context,
+      etag,
+    }
+  }
+
+  /** Reads, and writes if the key is still the same, until that succeeds. Returns false if the generation has ended. */
+  async #endGeneration(id: string, generation: string, session: SessionFields): Promise<WrittenRecord | false> {
+    await this.#connection.forReads()
+    const { options, isOptional } = majorityOf(this.#connection)
+    let majority: CallOptions | null = options
+    const unknownOutcomes: QuorateError[] = []
+    const deadline = clock.now() + CONTENTION_MS_MAX
+
+    const tryOnce = async (bucket: Bucket<StoredValue>): Promise<WrittenRecord | false> => {
+      const { record: base, records, markerTtlMs, context, etag } = await this.#read(id, majority ?? {})
+      if (base === null || markerTtlMs !== null) return false
+      // A write whose outcome is unknown may be visible without having passed, so it is made again.
+      const isOwn = (record: SessionRecord): boolean =>
+        unknownOutcomes.length > 0 && generationOf(id, record.session) === generationOf(id, session)
+      const others = records.filter((record) => !isOwn(record))
+      if (others.length > 0 && generationOf(id, mergeRecords(others).session) !== generation) return false
+      const record = revise(base, session, Date.now())
+      const how = majority === null ? { context } : { ...majority, ifMatch: etag }
+      return { ...(await this.#put(bucket, id, record, how)), record }
+    }
+
+    for (;;) {
+      try {
+        return await this.#connection.write(tryOnce)
+      } catch (error) {
+        if (!(error instanceof QuorateError)) throw error
+        if (error.outcome === 'unknown') unknownOutcomes.push(error)
+        const hasChanged = error.code === 'precondition-failed' || error.code === 'too-many-siblings'
+        const lacksMajority = majority !== null && error instanceof UnavailableError
+        const mayResolve = error.outcome === 'unknown' && unknownOutcomes.length < UNKNOWN_OUTCOMES_MAX
+        if (hasChanged && clock.now() > deadline) throw unknownOutcomes.at(-1) ?? contended()
+        if (lacksMajority && isOptional) majority = null
+        else if (!hasChanged && !mayResolve) throw unknownOutcomes.at(-1) ?? error
+      }
     }
   }
 
   async #write(id: string, record: SessionRecord, context: string | null): Promise<SaveResult> {
+    await this.#regenerations.of(id)
     try {
       const result = await this.#writeRecord(id, record, context)
       // Siblings expire one by one, so they are merged now: otherwise the record could outlive a marker or a newer
@@ -166,6 +256,7 @@ export class SessionBucket {
    */
   async #merge(id: string, records: readonly SessionRecord[]): Promise<SessionRecord | null> {
     for (let attempt = 1; ; attempt++) {
+      await this.#regenerations.of(id)
       const state = await this.#read(id)
       const record = mergeRecords(state.record === null ? records : [state.record, ...records])
       try {
@@ -179,15 +270,44 @@ export class SessionBucket {
   }
 
   #writeRecord(id: string, record: SessionRecord, context: string | null): Promise<WriteResult> {
-    return this.#connection.write((bucket) =>
-      bucket.set(id, record, { context, ttl: ttlOf(remainingMs(record, Date.now(), this.#defaultTtlMs)) }),
-    )
+    return this.#connection.write((bucket) => this.#put(bucket, id, record, { context }))
+  }
+
+  #put(bucket: Bucket<StoredValue>, id: string, record: SessionRecord, options: SetOptions): Promise<WriteResult> {
+    const key = sessionKey(id)
+    const ttl = ttlOf(remainingMs(record, Date.now(), this.#defaultTtlMs))
+    return bucket.set(key, key === id ? record : { ...record, id }, { ...options, ttl })
   }
 
   async #writeMarker(id: string, { record, markerTtlMs }: SessionState): Promise<void> {
     const sessionMs = record === null ? this.#defaultTtlMs : lifetimeMs(record, Date.now(), this.#defaultTtlMs)
     const ttlMs = Math.max(markerTtlMs ?? 0, sessionMs + MARKER_EXTRA_MS)
     // A marker wins over everything, so it may replace values that were never read.
-    await this.#connection.write((bucket) => bucket.set(id, { destroyed: true, ttlMs }, { ttl: ttlOf(ttlMs) }))
+    await this.#connection.write((bucket) =>
+      bucket.set(sessionKey(id), { destroyed: true, ttlMs }, { ttl: ttlOf(ttlMs) }),
+    )
   }
+}
+
+/**
+ * The options under which a condition is exact. They lower none of the bucket's quorums. A majority is optional if the
+ * application has chosen to serve sessions without one, by sloppy or small quorums.
+ */
+function majorityOf({ settings, isStrict, timeoutMs }: Connection<StoredValue>): {
+  readonly options: CallOptions
+  readonly isOptional: boolean
+} {
+  if (settings === undefined) return { options: { r: 'quorum', w: 'quorum', sloppy: false }, isOptional: !isStrict }
+  const raised = (level: Level): Level | undefined =>
+    level === 'one' || (typeof level === 'number' && 2 * level <= settings.n) ? 'quorum' : undefined
+  const r = raised(settings.r)
+  const w = raised(settings.w)
+  const isOptional = !isStrict || r !== undefined || w !== undefined
+  const timeout = isOptional ? Math.min(timeoutMs, MAJORITY_WAIT_MS) : undefined
+  return { options: { r, w, sloppy: false, timeout }, isOptional }
+}
+
+function contended(): Error {
+  const message = `the session was not regenerated, because other saves came first for ${CONTENTION_MS_MAX} ms; destroy it instead`
+  return new TimeoutError('contended', message, { outcome: 'not-applied' })
 }

@@ -26,12 +26,18 @@ export interface LogoutMarker {
   readonly ttlMs: number
 }
 
-export type StoredSession = SessionRecord | LogoutMarker
+export interface StoredRecord extends SessionRecord {
+  /** The session's id, if its key is a hash. */
+  readonly id?: string | undefined
+}
 
+export type StoredSession = StoredRecord | LogoutMarker
+
+/** The middleware passes on whatever the application has configured, so a field may have any type. */
 interface CookieFields {
   /** In express-session, `false` also means a cookie that lasts until the browser closes. */
-  readonly expires?: string | false | null
-  readonly originalMaxAge?: number | null
+  readonly expires?: unknown
+  readonly originalMaxAge?: unknown
 }
 
 /** A field's state in one record. `json` is undefined if the field was removed. */
@@ -59,7 +65,9 @@ export function isMarker(stored: StoredSession): stored is LogoutMarker {
 export function isStoredSession(value: unknown): value is StoredSession {
   if (!isRecord(value)) return false
   if ('destroyed' in value) return value['destroyed'] === true && typeof value['ttlMs'] === 'number'
-  return isRecord(value['session']) && isRecord(value['changedAt'])
+  const { session, changedAt, id = '' } = value
+  const hasTimes = isRecord(changedAt) && Object.values(changedAt).every(Number.isFinite)
+  return isRecord(session) && hasTimes && typeof id === 'string'
 }
 
 export function generationOf(id: string, session: SessionFields): unknown {
@@ -107,7 +115,8 @@ export function remainingMs({ session }: SessionRecord, nowMs: number, defaultMs
 
 /** The longest TTL that a request which loaded this record would save it with. */
 export function lifetimeMs(record: SessionRecord, nowMs: number, defaultMs: number): number {
-  return Math.max(cookieOf(record.session['cookie']).originalMaxAge ?? 0, remainingMs(record, nowMs, defaultMs), 0)
+  const { originalMaxAge } = cookieOf(record.session['cookie'])
+  return Math.max(typeof originalMaxAge === 'number' ? originalMaxAge : 0, remainingMs(record, nowMs, defaultMs), 0)
 }
 
 function ofLatestGeneration(records: readonly Registers[]): Registers[] {
@@ -142,7 +151,9 @@ function cookieOf(cookie: unknown): CookieFields {
 }
 
 function expiryOf(cookie: unknown): number | null {
-  const expiresAtMs = new Date(cookieOf(cookie).expires || Number.NaN).getTime()
+  const { expires } = cookieOf(cookie)
+  if (!expires || (typeof expires !== 'string' && typeof expires !== 'number')) return null
+  const expiresAtMs = new Date(expires).getTime()
   return Number.isNaN(expiresAtMs) ? null : expiresAtMs
 }
 

@@ -5,10 +5,10 @@
 
 import { EventEmitter } from 'node:events'
 import { callbackify, promisify } from 'node:util'
-import { beforeWrite, invalid } from '../client/arguments.ts'
+import { beforeWrite, invalid, millisecondsOf, shown } from '../client/arguments.ts'
 import { messageOf, TimeoutError } from '../client/errors/errors.ts'
-import type { Fields } from '../client/operations.ts'
-import { checkJsonPart } from '../client/values/losses.ts'
+import type { Duration } from '../client/index.ts'
+import { isRecord } from '../client/operations.ts'
 import { clearTimeout, setTimeout } from '../client/time.ts'
 import type { ConnectionOptions } from './connection.ts'
 import { createSession, generate } from './express-session.ts'
@@ -26,8 +26,8 @@ import {
 } from './session-record.ts'
 
 export interface QuorateStoreOptions extends ConnectionOptions {
-  /** How long an idle session lasts if its cookie has no `maxAge` or `expires`, in seconds. Default: one day. */
-  readonly ttl?: number | undefined
+  /** How long an idle session lasts if its cookie has no `maxAge` or `expires`. A number is seconds. Default: one day. */
+  readonly ttl?: Duration | undefined
 }
 
 // Applications declare their session's fields on the middleware's own types, which this package does not depend on.
@@ -71,9 +71,10 @@ export class QuorateStore extends EventEmitter {
   constructor(options: QuorateStoreOptions) {
     super()
     const { ttl = TTL_SECONDS_DEFAULT, ...connection } = { ...options }
-    if (!(ttl > 0 && Number.isFinite(ttl)))
-      throw invalid(`ttl must be a positive number of seconds (got ${JSON.stringify(ttl)})`)
-    this.#sessions = new SessionBucket(connection, ttl * 1000)
+    const ttlMs = millisecondsOf(ttl, 1000)
+    if (!(ttlMs > 0 && Number.isFinite(ttlMs)))
+      throw invalid(`ttl must be a positive number of seconds, or a duration such as "1h" (got ${shown(ttl)})`)
+    this.#sessions = new SessionBucket(connection, ttlMs)
   }
 
   get(id: string, callback?: Callback<AppSession>): PromiseOrVoid {
@@ -84,10 +85,7 @@ export class QuorateStore extends EventEmitter {
     return respond(hidingId(id, pending.add(id, this.#save(id, session, 'all'))), callback)
   }
 
-  /**
-   * The save of @fastify/session. It fails with the code `ENOENT` unless the session exists in `generation`. If two
-   * processes regenerate a session at the same moment, both may succeed, but only one of the new sessions remains.
-   */
+  /** The save of @fastify/session. It fails with the code `ENOENT` unless the session exists in `generation`. */
   compareAndSet(id: string, generation: string, session: object, callback?: Callback): PromiseOrVoid {
     return respond(hidingId(id, pending.add(id, this.#save(id, session, 'all', generation))), callback)
   }
@@ -174,7 +172,7 @@ export class QuorateStore extends EventEmitter {
 
   async #save(id: string, session: object, which: 'all' | 'cookie', expectedGeneration?: string): Promise<void> {
     // The application may change the object while this call waits.
-    const fields = JSON.parse(which === 'all' ? jsonOf(session) : JSON.stringify(session)) as SessionFields
+    const fields = fieldsOf(session)
     const isConditional = expectedGeneration !== undefined
     // This save is not pending yet, so it cannot wait for itself or for a later one.
     const earlier = pending.of(id)
@@ -184,6 +182,13 @@ export class QuorateStore extends EventEmitter {
     let origin: Origin | null = null
     try {
       origin = (await this.#inTime('save', previous)) ?? null
+      if (isConditional && generationOf(id, fields) !== expectedGeneration) {
+        await this.#inTime('save', earlier)
+        const written = await this.#sessions.regenerate(id, expectedGeneration, withoutFirstGeneration(id, fields))
+        if (written === null) throw sessionEnded()
+        origin = { id, ...written }
+        return
+      }
       if (origin?.id !== id) {
         await this.#inTime('save', earlier)
         const { record, markerTtlMs, context } = await this.#sessions.load(id)
@@ -219,11 +224,11 @@ export class QuorateStore extends EventEmitter {
   }
 
   #forEach(call: (id: string, record: SessionRecord) => unknown): Promise<void> {
-    const visit = async (id: string): Promise<void> => {
-      const { record } = await this.#sessions.load(id)
-      if (record !== null) await call(id, record)
+    const visit = async (key: string): Promise<void> => {
+      const { record, records } = await this.#sessions.load(key)
+      if (record !== null) await call(records[0]?.id ?? key, record)
     }
-    const visited = pending.all().then(() => forEachListed(this.#sessions.ids(), (id) => hidingId(id, visit(id))))
+    const visited = pending.all().then(() => forEachListed(this.#sessions.ids(), (key) => hidingId(key, visit(key))))
     return hidingId(null, visited)
   }
 }
@@ -234,14 +239,16 @@ function sessionEnded(): Error {
   })
 }
 
-/** Refuses what JSON would lose, except for methods and the cookie, which are the middleware's and not the session's data. */
-function jsonOf(session: object): string {
+/**
+ * Copies the session as other stores save it, with whatever JSON changes or drops. express-session saves after the
+ * response has begun, so refusing one field would lose the whole login unnoticed.
+ */
+function fieldsOf(session: object): SessionFields {
   return beforeWrite(() => {
     try {
-      return JSON.stringify(session, function (this: Fields, name: string, part: unknown): unknown {
-        if (typeof part === 'function') return undefined
-        return name === 'cookie' && part ? JSON.parse(JSON.stringify(part)) : checkJsonPart.call(this, name, part)
-      })
+      const fields: unknown = JSON.parse(JSON.stringify(session) ?? 'null')
+      if (isRecord(fields)) return fields
+      throw new TypeError('it is not an object')
     } catch (error) {
       throw invalid(`the session cannot be stored: ${messageOf(error)}`, 'bad-value', error)
     }

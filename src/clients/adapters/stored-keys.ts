@@ -10,10 +10,22 @@ const HEAD_LENGTH = 200
 const HASH_SUFFIX = /#[\w-]{43}$/
 
 export function storedKey(key: string): string {
-  const isValid = key.isWellFormed() && !/^\.{0,2}$/.test(key) && Buffer.byteLength(key) <= KEY_BYTES_MAX
   // A key that looks hashed is hashed too, so that two keys never share a stored key.
-  if (isValid && !isHashed(key)) return key
-  return `${storedPrefix(key)}#${createHash('sha256').update(key, 'utf16le').digest('base64url')}`
+  return isValid(key) && !isHashed(key) ? key : storedPrefix(key) + hashSuffixOf(key)
+}
+
+/** A hashed session id keeps no beginning, because errors quote keys, and an id is a secret. */
+export function sessionKey(id: string): string {
+  // The client refuses anything but a string.
+  return typeof id !== 'string' || isValid(id) ? id : hashSuffixOf(id)
+}
+
+function isValid(key: string): boolean {
+  return key.isWellFormed() && !/^\.{0,2}$/.test(key) && Buffer.byteLength(key) <= KEY_BYTES_MAX
+}
+
+function hashSuffixOf(key: string): string {
+  return `#${createHash('sha256').update(key, 'utf16le').digest('base64url')}`
 }
 
 export function isHashed(stored: string): boolean {

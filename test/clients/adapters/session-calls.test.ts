@@ -6,7 +6,7 @@ import { inspect } from 'node:util'
 import expressSession from 'express-session'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { QuorateStore } from '../../../src/clients/adapters/session.ts'
-import { AuthError, type Client, createClient, DecodeError, QuorateError } from '../../../src/clients/client/index.ts'
+import { AuthError, type Bucket, type Client, createClient, QuorateError } from '../../../src/clients/client/index.ts'
 import { serve } from '../client/served-node.ts'
 import { problem, stubNode } from '../client/stub-node.ts'
 import { Browser, FRAMEWORKS } from './session-apps.ts'
@@ -92,10 +92,13 @@ test('a failure that nobody awaits is not an unhandled rejection', async () => {
 
 test('a scan does not name the session at which it fails', async () => {
   const { admin } = await serve()
-  await admin.bucket('sessions').set(ID, 'not a session')
   const store = storeOn(admin)
+  await store.set(ID, { ...SESSION })
+  const failure = new QuorateError('unavailable', `get of '${ID}' failed`)
+  using reads = vi.spyOn(Object.getPrototypeOf(admin.bucket('sessions')) as Bucket<unknown>, 'getEntry')
+  reads.mockRejectedValue(failure)
   for (const call of [store.all(), store.length(), store.clear()])
-    expect(await errorOf(call)).toBeInstanceOf(DecodeError)
+    expect(await errorOf(call)).toMatchObject({ message: 'get of [session id] failed' })
 })
 
 test('a problem keeps neither an id nor the cursor that encodes one', async () => {

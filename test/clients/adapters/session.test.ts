@@ -324,7 +324,12 @@ describe('used directly', () => {
     await left.set('s', { cookie: {}, user: 'alice' })
     await db.bucket('split').get('s', { r: 'all' })
     await until('the other side has the session', async () => (await right.get('s')) !== null, 60_000)
+    await left.set('rotated', { cookie: {} })
+    await db.bucket('split').get('rotated', { r: 'all' })
     await cluster.partition([0])
+    // These quorums ask for availability, so a regeneration does without a majority.
+    const minority = newStore({ url: cluster.node(0).url, discover: false, bucket: 'split' })
+    await minority.compareAndSet('rotated', 'rotated', inGeneration('second'))
     await left.destroy('s')
     await right.set('s', Object.assign((await right.get('s')) ?? {}, { cart: 1 }))
     await cluster.heal()

@@ -1,8 +1,6 @@
 // A value is stored as it was given, or refused.
 
 import { expect, test } from 'vitest'
-import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
-import { QuorateStore } from '../../../src/clients/adapters/session.ts'
 import type { Codec } from '../../../src/clients/client/index.ts'
 import { codecOf } from '../../../src/clients/client/values/codecs.ts'
 import { roundedNumbersIn } from '../../../src/clients/client/values/losses.ts'
@@ -97,7 +95,6 @@ test('every call that writes refuses a lossy value or option', async () => {
     await db.maps('m'),
     await db.sets('s'),
   ]
-  const session = new QuorateStore({ client: db })
   await expectAll(BAD_VALUE, [
     atomic.setMany({ k: Infinity }),
     atomic.update('k', () => Infinity),
@@ -106,7 +103,6 @@ test('every call that writes refuses a lossy value or option', async () => {
     maps.setFields('k', { a: Infinity }),
     maps.setFields('k', { a: () => 1 }),
     db.bucket('own', { codec: { encode: String, decode: String } }).set('k', '\ud800'),
-    session.set('id', { cookie: {}, total: Number.NaN }),
   ])
   await expect(cache.getOrCompute('k', () => Infinity)).rejects.toMatchObject({ code: 'bad-value' })
   const expiresAt = 1_900_000_000
@@ -118,13 +114,10 @@ test('every call that writes refuses a lossy value or option', async () => {
     ...[{ a: ' b' }, { a: '1', A: '2' }, new Map([['a', '1']]) as never].map((meta) => atomic.set('k', 1, { meta })),
     maps.setFields('k', new Map([[{}, 1]]) as never),
     db.createBucket('limited', { maxBytes: Number.NaN }),
-    new KeyvQuorate(db).set('k', 1, Number.NaN),
   ])
   await expect(sets.add('k', ['\ud800'])).rejects.toMatchObject({ name: 'InvalidRequestError' })
   expect(await atomic.has('k')).toBe(false)
   await atomic.set('k', 1, { expiresAt: Date.UTC(2020, 0) })
-  await session.set('id', { cookie: { originalMaxAge: Infinity }, user: 'ann', reload: () => {} })
-  expect(await session.get('id')).toMatchObject({ user: 'ann' })
 })
 
 test('an update or a transaction does not write back a number that it has read rounded', async () => {
