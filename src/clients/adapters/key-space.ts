@@ -4,11 +4,12 @@
 // which writes many keys, reaches most of them later. If other calls waited for it, a long `clear` would stop the
 // application. Instead, a call on a key first makes the bulk calls start their writes of that key. If the last of those
 // writes is a clear's, a read simply misses.
+//
+// A value that cannot be decoded fails only a `get` of its own key. Calls for many keys go on without it.
 
 import { isUtf8 } from 'node:buffer'
 import { deserialize, serialize } from 'node:v8'
-import { invalid } from '../client/arguments.ts'
-import type { Bucket, Client, Codec } from '../client/index.ts'
+import { type Bucket, type Client, type Codec, DecodeError } from '../client/index.ts'
 import { type BucketNeeds, Connection, type ConnectionOptions, ttlOf } from './connection.ts'
 import { forEachListed, inGroups } from './in-groups.ts'
 import { PendingWrites } from './pending-writes.ts'
@@ -69,10 +70,17 @@ export class KeySpace {
   readonly #connection: Connection<unknown>
   /** By stored key. */
   readonly #pending = new PendingWrites()
+  readonly #onSkipped: (error: DecodeError) => void
   /** The bulk calls that have not ended, oldest first, each with its result. */
   readonly #bulkCalls = new Map<BulkCall, Promise<unknown>>()
 
-  constructor(options: ConnectionOptions, needs: Pick<BucketNeeds, 'adapter' | 'ownOptions' | 'defaultBucket'>) {
+  /** `onSkipped` gets the error of each value that `getMany` or `entries` leaves out. */
+  constructor(
+    options: ConnectionOptions,
+    needs: Pick<BucketNeeds, 'adapter' | 'ownOptions' | 'defaultBucket'>,
+    onSkipped: (error: DecodeError) => void = () => {},
+  ) {
+    this.#onSkipped = onSkipped
     this.#connection = new Connection(
       options,
       {
@@ -102,6 +110,25 @@ export class KeySpace {
     return this.#read(stored)
   }
 
+  getMany(keys: readonly string[]): Promise<(Item | undefined)[]> {
+    return inGroups(keys, (key) =>
+      this.get(key).catch((error: unknown) => {
+        if (!(error instanceof DecodeError)) throw error
+        this.#onSkipped(error)
+        return undefined
+      }),
+    )
+  }
+
+  async has(key: string): Promise<boolean> {
+    try {
+      return (await this.get(key)) !== undefined
+    } catch (error) {
+      if (error instanceof DecodeError) return true
+      throw error
+    }
+  }
+
   /** Resolves with true, unless it deletes a key that has no value. */
   write(write: Write): Promise<boolean> {
     this.#startBulkWrites(write.key)
@@ -121,7 +148,9 @@ export class KeySpace {
 
   async *entries(prefix: string): AsyncGenerator<KeyedValue, void> {
     const bucket = await this.#forListing()
-    for await (const { key, value } of bucket.entries({ prefix: storedPrefix(prefix) })) {
+    const listing = { prefix: storedPrefix(prefix), onDecodeError: this.#onSkipped }
+    for await (const { key, value } of bucket.entries(listing)) {
+      if (isHashed(key) && !isKeyedValue(value)) continue
       const entry = entryOf(key, value)
       if (entry[0].startsWith(prefix)) yield entry
     }
@@ -147,7 +176,8 @@ export class KeySpace {
       const remove = async (stored: string): Promise<void> => {
         const key = await keyOf(bucket, stored)
         // In a cache, a hashed key that reads as a miss may have the prefix, and counts as evicted if it has not.
-        if (key?.startsWith(prefix) ?? eviction) await (deleted.get(stored) ?? this.#delete(stored))
+        const isCleared = key === undefined ? eviction : (key ?? stored).startsWith(prefix)
+        if (isCleared) await (deleted.get(stored) ?? this.#delete(stored))
       }
       await forEachListed(bucket.keys(listing), remove)
       // A delete waits only for W replicas, and the second listing waits for the others.
@@ -225,18 +255,29 @@ export class KeySpace {
   }
 }
 
-/** Undefined for a hashed key that has no value. */
-async function keyOf(bucket: Bucket<unknown>, stored: string): Promise<string | undefined> {
-  return isHashed(stored) ? ((await bucket.get(stored)) as KeyedValue | undefined)?.[0] : stored
+/** For a hashed key, it is undefined if there is no value, and null if the value does not tell the key. */
+async function keyOf(bucket: Bucket<unknown>, stored: string): Promise<string | null | undefined> {
+  if (!isHashed(stored)) return stored
+  try {
+    const content = await bucket.get(stored)
+    if (content === undefined) return undefined
+    return isKeyedValue(content) ? content[0] : null
+  } catch (error) {
+    if (error instanceof DecodeError) return null
+    throw error
+  }
+}
+
+function isKeyedValue(content: unknown): content is KeyedValue {
+  return Array.isArray(content) && typeof content[0] === 'string'
 }
 
 function entryOf(stored: string, content: unknown): KeyedValue {
-  return isHashed(stored) && Array.isArray(content) ? [String(content[0]), content[1]] : [stored, content]
+  return isHashed(stored) && isKeyedValue(content) ? content : [stored, content]
 }
 
 /** Null stores a value without expiry, and undefined leaves the expiry to the bucket. */
 function ttlOptionOf(ttlMs: number | undefined): ReturnType<typeof ttlOf> | null | undefined {
-  if (Number.isNaN(ttlMs)) throw invalid('ttl must be a number (got NaN)')
   if (ttlMs === Infinity) return null
   return ttlMs ? ttlOf(ttlMs) : undefined
 }

@@ -6,10 +6,10 @@
 /// <reference types="node" preserve="true" />
 
 import { EventEmitter } from 'node:events'
-import type { Client } from '../client/index.ts'
-import { type ConnectionOptions, isUrls, type Urls } from './connection.ts'
+import type { Client, DecodeError } from '../client/index.ts'
+import { type ConnectionOptions, isUrls, ttlMsIn, type Urls } from './connection.ts'
 import { inGroups } from './in-groups.ts'
-import { KeySpace } from './key-space.ts'
+import { KeySpace, type Write } from './key-space.ts'
 
 export interface KeyvQuorateOptions extends ConnectionOptions {
   /** Keyv replaces this with its own namespace, if it has one. */
@@ -44,7 +44,11 @@ export class KeyvQuorate extends EventEmitter {
     super()
     const { namespace, ...connection } = { ...optionsOf(target), ...options }
     this.namespace = namespace
-    this.#keys = new KeySpace(connection, { adapter: 'KeyvQuorate', ownOptions: ['namespace'], defaultBucket: 'keyv' })
+    this.#keys = new KeySpace(
+      connection,
+      { adapter: 'KeyvQuorate', ownOptions: ['namespace'], defaultBucket: 'keyv' },
+      (error) => this.#report(error),
+    )
   }
 
   get client(): Client {
@@ -62,11 +66,12 @@ export class KeyvQuorate extends EventEmitter {
   }
 
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
-    return inGroups(keys, (key) => this.get<Value>(key))
+    const items = await this.#keys.getMany(keys.map((key) => this.#prefix + key))
+    return items.map((item) => item?.value as Value | undefined)
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.get(key)) !== undefined
+    return this.#keys.has(this.#prefix + key)
   }
 
   async hasMany(keys: string[]): Promise<boolean[]> {
@@ -75,7 +80,7 @@ export class KeyvQuorate extends EventEmitter {
 
   /** `ttl` is in milliseconds. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
-    await this.#keys.write({ key: this.#prefix + key, value, ttlMs: ttl })
+    await this.#keys.write(this.#writeOf({ key, value, ttl }))
     return true
   }
 
@@ -83,7 +88,7 @@ export class KeyvQuorate extends EventEmitter {
   setMany(entries: KeyvQuorateEntry[]): Promise<boolean[]>
   setMany(entries: KeyvQuorateEntry[]): Promise<void>
   async setMany(entries: KeyvQuorateEntry[]): Promise<boolean[] | void> {
-    await this.#keys.writeMany(entries.map(({ key, value, ttl }) => ({ key: this.#prefix + key, value, ttlMs: ttl })))
+    await this.#keys.writeMany(entries.map((entry) => this.#writeOf(entry)))
     return entries.map(() => true)
   }
 
@@ -114,6 +119,20 @@ export class KeyvQuorate extends EventEmitter {
   /** Closes the client, unless it is the caller's. */
   async disconnect(): Promise<void> {
     await this.#keys.close()
+  }
+
+  #writeOf({ key, value, ttl }: KeyvQuorateEntry): Write {
+    return { key: this.#prefix + key, value, ttlMs: ttlMsIn('milliseconds', ttl) }
+  }
+
+  /** Tells Keyv's `error` listeners of a value that a call leaves out. */
+  #report(error: DecodeError): void {
+    try {
+      this.emit('error', error)
+    } catch (thrown) {
+      // This emitter and Keyv 6 throw the error if they have no listener, and the call must still go on.
+      if (thrown !== error) throw thrown
+    }
   }
 
   get #prefix(): string {

@@ -1,22 +1,20 @@
 // `quorate/unstorage`: a driver for unstorage, and so for Nitro and Nuxt. Its types are declared here, so that this
 // package does not depend on unstorage.
 
-import { invalid } from '../client/arguments.ts'
-import type { Client } from '../client/index.ts'
-import { type ConnectionOptions, isUrls, type Urls } from './connection.ts'
-import { inGroups } from './in-groups.ts'
+import type { Client, Duration } from '../client/index.ts'
+import { type ConnectionOptions, isUrls, ttlMsIn, type Urls } from './connection.ts'
 import { KeySpace, type Write } from './key-space.ts'
 
 export interface QuorateDriverOptions extends ConnectionOptions {
   /** A prefix for all keys, so that several drivers can share a bucket. */
   readonly base?: string | undefined
-  /** The TTL in seconds of items that are set without one. */
-  readonly ttl?: number | undefined
+  /** The TTL of items that are set without one. A number is seconds. */
+  readonly ttl?: Duration | undefined
 }
 
 export interface ItemOptions {
-  /** In seconds. */
-  readonly ttl?: number | undefined
+  /** A number is seconds. */
+  readonly ttl?: Duration | undefined
 }
 
 /** The calls that reach one driver take effect in order, even if you do not await them. */
@@ -49,7 +47,7 @@ export default function quorateDriver(given: QuorateDriverOptions | Urls): Quora
   const options = isUrls(given) ? { url: given } : { ...given }
   // Nitro passes a mount's whole configuration, which also names the driver.
   const { base, ttl, driver: _driver, ...connection }: QuorateDriverOptions & { driver?: unknown } = options
-  const defaultTtlMs = ttlMsOf(ttl)
+  const defaultTtlMs = ttlMsIn('seconds', ttl)
   const keys = new KeySpace(connection, {
     adapter: 'the unstorage driver',
     ownOptions: ['base', 'ttl'],
@@ -57,11 +55,10 @@ export default function quorateDriver(given: QuorateDriverOptions | Urls): Quora
   })
   const prefix = base ? `${base.replace(/:$/, '')}:` : ''
 
-  const getItem = async (key: string): Promise<string | null> => textOf((await keys.get(prefix + key))?.value)
   const writeOf = (key: string, value: unknown, item?: ItemOptions): Write => ({
     key: prefix + key,
     value,
-    ttlMs: ttlMsOf(item?.ttl) ?? defaultTtlMs,
+    ttlMs: ttlMsIn('seconds', item?.ttl) ?? defaultTtlMs,
   })
   const setItem = async (key: string, value: unknown, item?: ItemOptions): Promise<void> => {
     await keys.write(writeOf(key, value, item))
@@ -72,10 +69,13 @@ export default function quorateDriver(given: QuorateDriverOptions | Urls): Quora
     options,
     flags: { ttl: true },
     getInstance: () => keys.client,
-    hasItem: async (key) => (await keys.get(prefix + key)) !== undefined,
-    getItem,
+    hasItem: (key) => keys.has(prefix + key),
+    getItem: async (key) => textOf((await keys.get(prefix + key))?.value),
     getItemRaw: async (key) => (await keys.get(prefix + key))?.value ?? null,
-    getItems: (items) => inGroups(items, async ({ key }) => ({ key, value: await getItem(key) })),
+    async getItems(items) {
+      const found = await keys.getMany(items.map(({ key }) => prefix + key))
+      return items.map(({ key }, at) => ({ key, value: textOf(found[at]?.value) }))
+    },
     setItem,
     setItemRaw: setItem,
     async setItems(items, common) {
@@ -101,17 +101,15 @@ export default function quorateDriver(given: QuorateDriverOptions | Urls): Quora
   }
 }
 
-function ttlMsOf(ttl: unknown): number | undefined {
-  if (ttl === undefined || ttl === null) return undefined
-  // Nitro's configuration may come from environment variables.
-  const seconds = typeof ttl === 'string' ? Number(ttl) : ttl
-  if (typeof seconds === 'number' && !Number.isNaN(seconds)) return seconds * 1000
-  throw invalid(`ttl must be a number of seconds (got ${JSON.stringify(ttl)})`)
-}
-
 /** `getItem` of a raw item gives its text, as with unstorage's file system driver. */
 function textOf(value: unknown): string | null {
   if (value === undefined) return null
   if (typeof value === 'string') return value
-  return value instanceof Uint8Array ? new TextDecoder().decode(value) : JSON.stringify(value)
+  if (value instanceof Uint8Array) return new TextDecoder().decode(value)
+  try {
+    return JSON.stringify(value)
+  } catch {
+    // A raw item with a bigint or a cycle has no text.
+    return null
+  }
 }
