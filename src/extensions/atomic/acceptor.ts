@@ -56,6 +56,8 @@ export interface Stored extends Held {
 export class Acceptor {
   /** The ids (`idOf`) of the keys for which this node's proposer has commands. */
   readonly proposing: Set<string> = new Set()
+  /** Called after a vote for another proposer's unlocked register, if this node has commands for the key. */
+  onUnlockedElsewhere: (id: string) => void = () => {}
   readonly #deps: AcceptorDeps
   /** How many promises this process has given to a sweeper, by partition. */
   readonly #sweeps = new Map<PartitionId, number>()
@@ -87,6 +89,11 @@ export class Acceptor {
     return this.whyNot(address) === null && this.#deps.bootstrap.predatesMove(lsn)
   }
 
+  /** A number that changes whenever this node may have let a key of the partition be swept. */
+  sweepStampOf(partition: PartitionId): number {
+    return this.#deps.run() + (this.#sweeps.get(partition) ?? 0)
+  }
+
   prepare(request: PrepareRequest, budgetMs: number): Answered<PrepareReply> {
     const reason = isReadOnlyPrepare(request) ? this.#whyNotRead(request, true) : this.whyNot(request)
     if (reason !== null) return { type: 'refused', reason }
@@ -112,7 +119,7 @@ export class Acceptor {
       ballot: held.ballot,
       isVote: held.isVote,
       register,
-      sweepStamp: purpose === 'stamped-read' ? this.#deps.run() + (this.#sweeps.get(partition) ?? 0) : undefined,
+      sweepStamp: purpose === 'stamped-read' ? this.sweepStampOf(partition) : undefined,
     }
     // A register that cannot become durable does not count as a vote, so only a salvage read uses it.
     if (storage.writeObstacle && held.register && !storage.isSynced(lsn)) return { ...reply, isVote: false }
@@ -199,6 +206,8 @@ export class Acceptor {
     // The promise for a tombstone may have raised the floor above this ballot, which binds only later votes.
     invariant(ballot >= state.promised && ballot > state.held, 'a vote breaks no promise')
     if (register !== null) ballots.promises.drop(id)
+    const isUnlockedByOther = decoded?.lock === null && decoded.writers.at(-1)?.run !== this.#deps.run()
+    if (isUnlockedByOther && this.proposing.has(id)) this.onUnlockedElsewhere(id)
     return this.#acceptReply(true, state)
   }
 

@@ -50,6 +50,7 @@ export class Proposer {
 
   constructor(deps: ProposerDeps) {
     this.#deps = deps
+    deps.acceptor.onUnlockedElsewhere = (id) => this.#lanes.get(id)?.blocked?.retrySoon()
   }
 
   /** Sets the listener that is called when a batch leaves a key locked, if a lock has blocked commands on that key. */
