@@ -9,6 +9,8 @@
 // and swept in between. But a sweep needs a promise from every acceptor. So a quorum that had no register both
 // times, and has granted no sweep in between, proves that the key stayed missing. One acceptor does not: it may have
 // missed the write, and answered before the sweep.
+//
+// In a small cluster, `pair-read.ts` usually proves the same with one pass.
 
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import { hidesValue } from './model/lock.ts'
@@ -18,9 +20,11 @@ import type { CommandTally } from '../key-commands/job.ts'
 import type { ProposalBatchDeps } from './proposal-batch.ts'
 import type { KeyGroups } from './key-groups.ts'
 import type { Locks } from './locks.ts'
+import type { Register } from './model/register.ts'
+import { type PairReadDeps, readWithPeer } from './pair-read.ts'
 import type { Observation, Route } from './router.ts'
 
-export interface OptimisticReadDeps extends Pick<ProposalBatchDeps, 'clock' | 'nowMs'> {
+export interface OptimisticReadDeps extends PairReadDeps, Pick<ProposalBatchDeps, 'nowMs'> {
   readonly locks: Locks
 }
 
@@ -60,6 +64,22 @@ export async function readOptimistically(
   plan: KeyPlan,
   wanted: WantedKeys,
 ): Promise<OptimisticRead | 'too-large' | null> {
+  const { keys, bytesMax, onlyMissing } = wanted
+  // A client that reads what it has just written would otherwise meet its own locks.
+  const releases = deps.locks.releasesOf(plan.name.bucket, keys)
+  if (releases.size > 0) await Promise.allSettled(releases)
+  const pair = await readWithPeer(deps, plan, keys, bytesMax)
+  if (pair === null) return readInPasses(deps, plan, wanted)
+  const isUsable = pair.registers.every((register) => isUsableFor(onlyMissing, register))
+  return isUsable ? readOf(keys, pair.registers, deps.nowMs(), pair.tally) : null
+}
+
+/** The double collect. */
+export async function readInPasses(
+  deps: OptimisticReadDeps,
+  plan: KeyPlan,
+  wanted: WantedKeys,
+): Promise<OptimisticRead | 'too-large' | null> {
   const { keys } = wanted
   const { ring, self, settings, options, name } = plan
   const now = deps.clock.monotonic()
@@ -69,7 +89,10 @@ export async function readOptimistically(
   for (let passes = 0; passes < PASSES_MAX; passes++) {
     const pass = await readPass(deps.locks, route, name.bucket, wanted)
     if (pass === null || pass === 'too-large') return pass
-    if (keys.length === 1 || pass.every((seen, at) => isUnchanged(earlier[at], seen))) return readOf(keys, pass, nowMs)
+    if (keys.length === 1 || pass.every((seen, at) => isUnchanged(earlier[at], seen))) {
+      const registers = pass.map(({ register }) => register)
+      return readOf(keys, registers, nowMs, (pass[0] as Observation).tally)
+    }
     earlier = pass
     nowMs = deps.nowMs()
   }
@@ -86,10 +109,8 @@ async function readPass(
   let totalBytes = 0
   for (const group of groups.of(keys)) {
     for (const seen of await Promise.all(group.map((key) => locks.observe(route, bucket, key)))) {
-      if (seen === null || hidesValue(seen.register?.lock ?? null)) return null
-      const value = seen.register?.value ?? null
-      if (value !== null && onlyMissing) return null
-      const bytes = value?.content.bytes.length ?? 0
+      if (seen === null || !isUsableFor(onlyMissing, seen.register)) return null
+      const bytes = seen.register?.value?.content.bytes.length ?? 0
       groups.noteSize(bytes)
       totalBytes += bytes
       pass.push(seen)
@@ -97,6 +118,10 @@ async function readPass(
     if (totalBytes > bytesMax) return 'too-large'
   }
   return pass
+}
+
+function isUsableFor(onlyMissing: boolean, register: Register | null): boolean {
+  return register === null || (!hidesValue(register.lock) && !(onlyMissing && register.value !== null))
 }
 
 function isUnchanged(before: Observation | undefined, after: Observation): boolean {
@@ -107,8 +132,13 @@ function isUnchanged(before: Observation | undefined, after: Observation): boole
   return before.membersDigest === after.membersDigest && isQuorum(after.primaries, isWitness)
 }
 
-function readOf(keys: readonly string[], pass: Pass, nowMs: number): OptimisticRead | null {
-  const cells = new Map(keys.map((key, at): [string, Cell] => [key, pass[at]?.register ?? MISSING]))
+function readOf(
+  keys: readonly string[],
+  registers: readonly (Register | null)[],
+  nowMs: number,
+  tally: CommandTally,
+): OptimisticRead | null {
+  const cells = new Map(keys.map((key, at): [string, Cell] => [key, registers[at] ?? MISSING]))
   const hasExpired = cells.values().some((cell) => afterExpiry(cell, nowMs) !== cell)
-  return hasExpired ? null : { cells, nowMs, tally: (pass[0] as Observation).tally }
+  return hasExpired ? null : { cells, nowMs, tally }
 }

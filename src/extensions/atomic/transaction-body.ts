@@ -2,7 +2,13 @@
 
 import { idempotencyTokenOf } from '../../dynamo/coordinator/write/idempotency.ts'
 import { commandTokenOf, type Diagnostics, outcomeOf, stepOf } from './key-operations.ts'
-import type { KeyOperation, OperationOutcome, TransactOptions, TransactOutcome } from './model/operations.ts'
+import {
+  type KeyOperation,
+  mayWrite,
+  type OperationOutcome,
+  type TransactOptions,
+  type TransactOutcome,
+} from './model/operations.ts'
 import {
   applyStep,
   type Cell,
@@ -39,22 +45,24 @@ export function bodyOf(
   random: Random,
   mayHaveLost: (bucket: string, key: string) => boolean,
 ): Body {
-  const { keys, ops, program, onlyOverwrites, valueBytesMax, commitMs = 0 } = options
+  const { keys, ops, program, onlyOverwrites, unlockedKeys, valueBytesMax, commitMs = 0 } = options
   const steps = ops.map((operation) => {
     const step = stepOf(operation.op, operation, settings, random)
     return mayHaveLost(options.bucket, operation.key) ? withTombstone(step) : step
   })
-  const mayWrite = program !== undefined || !ops.every(isReading)
+  const isWrite = mayWrite(options)
   // A retry of a transaction that only reads must get values, so it just runs again.
-  const token = mayWrite ? tokenOf(options) : null
+  const token = isWrite ? tokenOf(options) : null
   const readByOps = ops.filter(({ op }) => op === 'get' || op === 'increment').map(({ key }) => key)
   let results: StepResult[] = []
+  let givenBytes = 0
   return {
-    keys,
+    keys: unlockedKeys ? keys.filter((key) => !unlockedKeys.has(key)) : keys,
+    unlockedKeys: [...(unlockedKeys ?? [])],
     reads: new Set(program && !onlyOverwrites ? keys : readByOps),
     checks: new Set(ops.filter(({ op }) => op === 'check').map(({ key }) => key)),
-    mayWrite,
-    mayAddData: program !== undefined || ops.some(({ op }) => op === 'put' || op === 'increment'),
+    mayWrite: isWrite,
+    mayAddData: program ? isWrite : ops.some(({ op }) => op === 'put' || op === 'increment'),
     valueBytesMax,
     commitMs,
     token,
@@ -75,7 +83,10 @@ export function bodyOf(
       return isNext && steps[at]?.condition === 'version' ? steps[at] : null
     },
     async compute(before, nowMs) {
-      if (program) return { cells: await program(before, nowMs), verdict: COMMITTED }
+      if (program) {
+        givenBytes = before.values().reduce((sum, { value }) => sum + (value?.content.bytes.length ?? 0), 0)
+        return { cells: await program(before, nowMs), verdict: COMMITTED }
+      }
       const cells = new Map(before)
       let readBytes = 0
       results = []
@@ -96,7 +107,12 @@ export function bodyOf(
         return outcomeOf(operation.op, operation, result, { receipt: diagnostics.receipt })
       }
       if (verdict === COMMITTED)
-        return { type: 'committed', results: isReplayed ? null : results.map(outcomeAt), ...diagnostics }
+        return {
+          type: 'committed',
+          results: isReplayed ? null : results.map(outcomeAt),
+          readBytes: givenBytes,
+          ...diagnostics,
+        }
       const index = Math.floor(verdict / VERDICTS)
       const status = STATUSES[verdict % VERDICTS] as Status
       const failure = outcomeAt(isReplayed ? { ...UNKNOWN_STATE, status } : (results[index] as StepResult), index)

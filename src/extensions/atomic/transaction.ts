@@ -32,18 +32,15 @@ import { NO_TALLY } from '../key-commands/job.ts'
 import type { ProposalBatchDeps } from './proposal-batch.ts'
 import { KeyGroups } from './key-groups.ts'
 import type { Locks } from './locks.ts'
-import { readOptimistically } from './optimistic-read.ts'
+import { type OptimisticRead, type OptimisticReadDeps, readOptimistically } from './optimistic-read.ts'
 
-export interface TransactionDeps extends Pick<
-  ProposalBatchDeps,
-  'clock' | 'random' | 'nowMs' | 'isClockOff' | 'background'
-> {
-  readonly locks: Locks
-}
+export type TransactionDeps = OptimisticReadDeps & Pick<ProposalBatchDeps, 'random' | 'isClockOff' | 'background'>
 
 export interface TransactionBody extends Pick<Command, 'token' | 'ageMs'> {
-  /** The transaction's keys, sorted and without duplicates. */
+  /** The keys that the transaction may lock, sorted and without duplicates. */
   readonly keys: readonly string[]
+  /** Its other keys. See `TransactOptions`. */
+  readonly unlockedKeys: readonly string[]
   /** The keys whose contents `compute` uses. The others get an empty one. */
   readonly reads: ReadonlySet<string>
   /** The keys that are checked. Their values count as read, because a lock rewrites them. */
@@ -98,6 +95,7 @@ const PAUSE_SHARE = 1 / 4
 const PAUSE_MS_MAX = 1000
 /** The reply that ends an attempt that needs a key whose quorum is out of reach. */
 const GIVEN_UP: CommandReply = { type: 'command', verdict: 'locked', mayApply: false, results: [], ...NO_TALLY }
+const NO_READ: OptimisticRead = { cells: new Map(), nowMs: 0, tally: NO_TALLY }
 
 /** The state of one attempt. */
 interface TransactionAttempt {
@@ -158,6 +156,11 @@ export class Transaction {
     const { locks, background } = this.#deps
     const unlocked = this.#triesWithoutLocks() ? await this.#runWithoutLocks() : null
     if (unlocked !== null) return unlocked
+    if (this.#body.keys.length === 0) {
+      const end = await this.#decideOn(NO_READ)
+      invariant(end !== null, 'a program that has not got its unlocked keys changes nothing')
+      return end
+    }
     for (;;) {
       const attempt = this.#newAttempt()
       const id = attempt.lock.attempt
@@ -183,7 +186,8 @@ export class Transaction {
 
   /** Runs the transaction on an optimistic read. Returns null if it needs locks after all. */
   async #runWithoutLocks(): Promise<TransactionEnd | null> {
-    const { keys, mayWrite } = this.#body
+    const { mayWrite } = this.#body
+    const keys = [...this.#body.keys, ...this.#body.unlockedKeys]
     for (const key of keys.filter((one) => this.#isOutOfReach(one))) {
       // A leading check may fail without that key, which only an attempt finds out.
       if (this.#body.checks.size > 0) return null
@@ -193,7 +197,11 @@ export class Transaction {
     const wanted = { keys, groups: this.#groups, bytesMax: READ_BYTES_MAX, onlyMissing: mayWrite }
     const read = await readOptimistically(this.#deps, this.#plan, wanted)
     if (read === 'too-large') return READS_TOO_LARGE
-    if (read === null) return null
+    return read && this.#decideOn(read)
+  }
+
+  /** Ends the transaction without a lock. Returns null if it would change a key. */
+  async #decideOn(read: OptimisticRead): Promise<TransactionEnd | null> {
     const computed = await this.#body.compute(read.cells, read.nowMs)
     if ('type' in computed) return computed
     const isChange = [...computed.cells].some(([key, { revision }]) => revision !== read.cells.get(key)?.revision)
@@ -422,13 +430,17 @@ export class Transaction {
 
   /**
    * Computes the attempt's writes. An expiry that is found here becomes a write, so that no later read finds the value
-   * again.
+   * again. Nobody can see a locked key meanwhile, so the transaction takes effect when it reads its unlocked keys.
    */
-  async #compute({ lock, cells }: TransactionAttempt): Promise<Prepared | TransactionEnd> {
-    const { valueBytesMax } = this.#body
-    const nowMs = this.#deps.nowMs()
+  async #compute({ lock, cells, readBytes }: TransactionAttempt): Promise<Prepared | TransactionEnd> {
+    const { valueBytesMax, unlockedKeys: keys } = this.#body
+    const wanted = { keys, groups: this.#groups, bytesMax: READ_BYTES_MAX - readBytes, onlyMissing: false }
+    const read = keys.length === 0 ? null : await readOptimistically(this.#deps, this.#waitingPlan, wanted)
+    if (read === 'too-large') return READS_TOO_LARGE
+    const nowMs = read?.nowMs ?? this.#deps.nowMs()
     if (this.#deps.isClockOff()) return { type: 'failed', reply: { ...GIVEN_UP, verdict: 'no-quorum' } }
     const current = new Map([...cells].map(([key, cell]) => [key, afterExpiry(cell, nowMs)]))
+    read?.cells.forEach((cell, key) => current.set(key, cell))
     const computed = await this.#body.compute(current, nowMs)
     if ('type' in computed) return computed
     const writes = new Map<string, Write>()

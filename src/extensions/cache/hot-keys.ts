@@ -107,6 +107,11 @@ export class HotKeys {
     for (const { key } of items ?? [options]) this.#sketch.count(options.bucket, key, 'write', 1, now)
   }
 
+  /** Counts each key of a transaction. `isRead` tells those that it only reads. */
+  countTransaction(bucket: string, keys: readonly string[], isRead: (key: string) => boolean, now: number): void {
+    for (const key of keys) this.#sketch.count(bucket, key, isRead(key) ? 'read' : 'write', 1, now)
+  }
+
   /** Drops the key from the local cache. Call before answering the writer, so that its next read sees the write. */
   writeEnded(call: WriteCall, at: number): void {
     if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(call, at)))

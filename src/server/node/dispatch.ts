@@ -27,6 +27,7 @@ import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { type ConflictMode, MERGE_POLICIES, type MergePolicy } from '../../core/causality/merge-policy.ts'
 import { type ClusterView, NOT_FINALIZED, type SettingsInForce } from '../../core/membership/cluster-view.ts'
 import { hasMajorities } from '../../core/quorum/cover.ts'
+import { mayWrite } from '../../extensions/atomic/model/operations.ts'
 import { isReading } from '../../extensions/key-commands/model/steps.ts'
 import type { DataTypeCoordinator } from '../../extensions/data-types/data-type-coordinator.ts'
 
@@ -124,7 +125,7 @@ function refuseWriter(call: Call, { settings, standbyEpoch = 0 }: SettingsInForc
 /** Whether the call may change a key, or holds a lease to do so. */
 function needsWriter(call: AnyCall): boolean {
   if (call.method === 'execute') return !call.options.steps.every((step) => isReading(step) || step.op === 'strlen')
-  if (call.method === 'transact') return call.options.program !== undefined || !call.options.ops.every(isReading)
+  if (call.method === 'transact') return mayWrite(call.options)
   if (call.method === 'leaseRead') return call.options.leaseMs !== null
   return call.method !== 'get' && call.method !== 'list'
 }
@@ -166,7 +167,11 @@ function refuseForMode(deps: DispatchDeps, call: Call, conflict: ConflictMode, v
 function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch: RequestBatch, isAlone: boolean): void {
   const { engines, hotKeys, leases } = deps
   const engine: Engine = engines[MERGE_POLICIES[conflict].servedBy]
-  if (isWrite(call)) hotKeys.countWrites(call, batch.startedAt)
+  if (call.method === 'transact') {
+    const { bucket, keys, unlockedKeys } = call.options
+    const onlyReads = !mayWrite(call.options)
+    hotKeys.countTransaction(bucket, keys, (key) => onlyReads || unlockedKeys?.has(key) === true, batch.startedAt)
+  } else if (isWrite(call)) hotKeys.countWrites(call, batch.startedAt)
   switch (call.method) {
     case 'get':
       return startReads(deps, engine, call, batch, isAlone)

@@ -6,7 +6,7 @@
 import type { Content } from '../../core/causality/version.ts'
 import type { Method, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
 import type { Page } from '../../dynamo/coordinator/operations.ts'
-import type { Checked } from '../../extensions/atomic/model/operations.ts'
+import { type Checked, mayWrite, type TransactOptions } from '../../extensions/atomic/model/operations.ts'
 import type { CallerMeter, Load } from '../../support/telemetry/callers.ts'
 import type { BucketRequest } from './requests.ts'
 
@@ -34,16 +34,18 @@ export function countRequest(
   callers: CallerMeter,
   method: Method | 'changes',
   { principal, caller }: BucketRequest,
-  { bucket, times, keys, steps, ops, content }: Amounts,
+  amounts: Amounts,
   items?: readonly Part[],
 ): Load {
+  const { bucket, times, keys, steps, ops, content } = amounts
+  const isRead = method === 'transact' ? !mayWrite(amounts as TransactOptions) : READS.has(method)
   const load = callers.loadOf(principal.name, caller?.address ?? null, bucket)
   const parts = items ?? steps ?? ops
   const operations = Math.max(1, times ?? 0, keys?.length ?? 0, parts?.length ?? 0)
   const bytes = parts === undefined ? (content?.bytes.length ?? 0) : bytesOf(parts)
   load.operations += operations
   load.bytes += bytes
-  load.cost += (operations + bytes / BYTES_PER_UNIT) * (READS.has(method) ? 1 : WRITE_WEIGHT)
+  load.cost += (operations + bytes / BYTES_PER_UNIT) * (isRead ? 1 : WRITE_WEIGHT)
   return load
 }
 
@@ -53,7 +55,10 @@ export function countOutcome(load: Load, outcome: OutcomeOf<Method> | Checked): 
   else if (outcome.type === 'page') countPage(load, outcome)
   else if (outcome.type === 'updated') countRead(load, 0, outcome.body.length)
   else if (outcome.type === 'executed') countRead(load, 0, bytesOf(outcome.results))
-  else if (outcome.type === 'committed') for (const result of outcome.results ?? []) countOutcome(load, result)
+  else if (outcome.type === 'committed') {
+    countRead(load, 0, outcome.readBytes ?? 0)
+    for (const result of outcome.results ?? []) countOutcome(load, result)
+  }
 }
 
 /** Counts a page of a feed, for which each changed key was read. */

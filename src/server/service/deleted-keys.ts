@@ -10,7 +10,7 @@ import type { NodeApi } from '../node/node.ts'
 interface Deleting {
   readonly steps?: readonly Step[]
   readonly ops?: readonly KeyOperation[]
-  readonly program?: TransactionProgram & { readonly deleted?: number }
+  readonly program?: (TransactionProgram & { readonly deleted?: number }) | undefined
 }
 
 export function keysDeletedBy(

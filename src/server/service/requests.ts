@@ -183,6 +183,10 @@ export interface TransactRequest
   readonly onlyOverwrites?: boolean | undefined
   /** See `TransactOptions`. */
   readonly commitMs?: number
+  /** See `TransactOptions`. */
+  readonly isReadOnly?: boolean | undefined
+  /** See `TransactOptions`. They are among `keys`. */
+  readonly unlockedKeys?: ReadonlySet<string> | undefined
 }
 
 /** The options that a listing hands down, unless they are undefined or false. */

@@ -2,14 +2,14 @@
 // that request's result.
 
 import type { KeyOptions } from '../../dynamo/coordinator/operations.ts'
-import type {
-  KeyOperation,
-  OperationOutcome,
-  TransactionTooLarge,
-  TransactOptions,
-  TransactOutcome,
+import {
+  type KeyOperation,
+  mayWrite,
+  type OperationOutcome,
+  type TransactionTooLarge,
+  type TransactOptions,
+  type TransactOutcome,
 } from '../../extensions/atomic/model/operations.ts'
-import { isReading } from '../../extensions/key-commands/model/steps.ts'
 import type { NodeApi } from '../node/node.ts'
 import type { AccessControl } from './access-control.ts'
 import { checkKey, checkNames, checkReady } from './checks.ts'
@@ -47,11 +47,12 @@ export function transactOptions(
 ): TransactOptions | TransactionTooLarge | Rejected {
   const { principal, bucket, ops: requested = [], program, onlyOverwrites, commitMs, arrivedBeforeDrain } = request
   const { valueBytesMax } = deps.limits
-  const mayWrite = program !== undefined || !requested.every(isReading)
+  const { isReadOnly, unlockedKeys } = request
   const keys = [...new Set(request.keys ?? requested.map(({ key }) => key))].sort()
+  const isWrite = mayWrite({ ops: requested, program, isReadOnly })
   const bytes = requested.reduce((sum, one) => sum + (one.op === 'put' ? one.content.bytes.length : 0), 0)
   const refusal =
-    (mayWrite ? deps.access.authorize(principal, 'write', { operation: 'transaction', bucket }) : null) ??
+    (isWrite ? deps.access.authorize(principal, 'write', { operation: 'transaction', bucket }) : null) ??
     checkNames(bucket) ??
     checkReady(deps.node, arrivedBeforeDrain) ??
     checkSize('has', requested.length, TRANSACTION_OPS_MAX, 'operations') ??
@@ -73,8 +74,8 @@ export function transactOptions(
     if ('type' in options) return { ...(options as Rejected), index }
     ops.push({ ...options, op: one.op, precondition: one.precondition })
   }
-  const [key] = keys
-  const ofProgram = program && { program: countingDeletions(program), onlyOverwrites }
+  const key = keys.find((one) => !unlockedKeys?.has(one)) ?? keys[0]
+  const ofProgram = program && { program: countingDeletions(program), onlyOverwrites, isReadOnly, unlockedKeys }
   return key === undefined ? NO_KEYS : { bucket, key, keys, ops, valueBytesMax, commitMs, timeoutMs: 0, ...ofProgram }
 }
 

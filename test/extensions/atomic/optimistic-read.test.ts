@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { KeyGroups } from '../../../src/extensions/atomic/key-groups.ts'
-import { type OptimisticReadDeps, readOptimistically } from '../../../src/extensions/atomic/optimistic-read.ts'
+import { type OptimisticReadDeps, readInPasses } from '../../../src/extensions/atomic/optimistic-read.ts'
 import type { KeyPlan } from '../../../src/dynamo/coordinator/plan.ts'
 
 /** Reads two missing keys, whose acceptors report these sweep stamps in each pass. */
@@ -17,7 +17,7 @@ async function isProven(stampsIn: (pass: number) => Record<string, number>, dige
   const deps = { clock: { monotonic: () => 0 }, nowMs: () => 0, locks: { observe } } as unknown as OptimisticReadDeps
   const plan = { name: { bucket: 'b' }, deadlineAt: 1000 } as KeyPlan
   const wanted = { keys: ['a', 'b'], groups: new KeyGroups(1000, () => 0), bytesMax: 1000, onlyMissing: false }
-  return (await readOptimistically(deps, plan, wanted)) !== null
+  return (await readInPasses(deps, plan, wanted)) !== null
 }
 
 test('a key stayed missing only if a quorum under one member table has granted no sweep', async () => {

@@ -13,7 +13,7 @@ import type {
   TouchOutcome,
   WithReceipt,
 } from '../../../dynamo/coordinator/operations.ts'
-import type { Cells } from '../../key-commands/model/steps.ts'
+import { type Cells, isReading } from '../../key-commands/model/steps.ts'
 
 declare module '../../../dynamo/coordinator/operations.ts' {
   interface Operations {
@@ -45,19 +45,34 @@ export interface KeyOperation {
  */
 export type TransactionProgram = (cells: Cells, nowMs: number) => Promise<Cells>
 
-/** A transaction. `key` is the first of `keys`. */
+/** A transaction. `key` is the first of `keys` that it may lock, or else the first of all. */
 export interface TransactOptions extends KeyOptions, RetryOptions {
   /** All keys of the transaction, sorted and without duplicates. */
   readonly keys: readonly string[]
   readonly ops: readonly KeyOperation[]
   /** Runs instead of `ops`. */
-  readonly program?: TransactionProgram
+  readonly program?: TransactionProgram | undefined
   /** Whether `program` uses no stored value. The values are then not read, so their size does not matter. */
   readonly onlyOverwrites?: boolean | undefined
+  /** Whether `program` changes nothing, so that it needs no permission to write, and usually no locks. */
+  readonly isReadOnly?: boolean | undefined
+  /**
+   * The keys that `program` only reads. They are never locked, but read at one instant while the others are. If that
+   * fails, as when they keep changing, the program runs without them, and must then change nothing.
+   */
+  readonly unlockedKeys?: ReadonlySet<string> | undefined
   /** The time at the end of the timeout that is reserved for the commit. A lock acquired that late is of no use. */
   readonly commitMs?: number | undefined
   /** The limit on each value, and on all new values together. */
   readonly valueBytesMax: number
+}
+
+export function mayWrite({
+  ops,
+  program,
+  isReadOnly,
+}: Pick<TransactOptions, 'ops' | 'program' | 'isReadOnly'>): boolean {
+  return program === undefined ? !ops.every(isReading) : isReadOnly !== true
 }
 
 export interface Checked extends WithReceipt {
@@ -72,6 +87,8 @@ export interface Committed<Result = OperationOutcome> extends WithReceipt {
   readonly type: 'committed'
   /** One for each operation. Null for a retry of a transaction that had committed. */
   readonly results: readonly Result[] | null
+  /** The size of the values that a program was given. */
+  readonly readBytes?: number
 }
 
 /** The operation at `index` failed, so nothing was written. */
