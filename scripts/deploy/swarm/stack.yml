@@ -29,6 +29,7 @@ services:
       QUORATE_RESP_PORT: 7482
       QUORATE_RESP_DATABASES: ${QUORATE_RESP_DATABASES:-}
       QUORATE_RESP_LOOSE_MULTI: ${QUORATE_RESP_LOOSE_MULTI:-}
+      QUORATE_RESP_UNORDERED: ${QUORATE_RESP_UNORDERED:-}
       # If this is empty, the node takes 75% of the limit below or of a smaller host's RAM, up to 4 GiB.
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-}
       # A name without a value is passed on only if it is exported. An image refuses a setting that it does not know, even an empty one.

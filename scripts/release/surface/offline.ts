@@ -47,6 +47,7 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   sentinelPort: '1237',
   respDatabases: '0=cache,20=locks',
   respLooseMulti: true,
+  respUnordered: true,
   respCache: true,
   processes: '2',
   peerEncryption: 'required',

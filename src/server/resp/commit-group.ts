@@ -19,7 +19,7 @@ import { GroupCells } from './group-cells.ts'
 import type { Target } from './key-operation.ts'
 import { COMMIT_GROUP_MS, COMMIT_MS } from './limits.ts'
 
-export interface Commit {
+export interface Commit extends Pick<TransactRequest, 'onlyOverwrites' | 'isReadOnly' | 'unlockedKeys'> {
   readonly target: Target
   readonly keys: readonly string[]
   /** No run starts after this time, which is on the clock of `performance.now`. */
@@ -29,8 +29,6 @@ export interface Commit {
    * concurrently. Only the last call counts.
    */
   readonly program: (source: CellSource, nowMs: number) => Promise<Cells>
-  /** See `TransactOptions`. */
-  readonly onlyOverwrites?: boolean | undefined
 }
 
 export type CommitDeps = Pick<Shared, 'service' | 'limits'>
@@ -41,17 +39,16 @@ export type CommitDeps = Pick<Shared, 'service' | 'limits'>
  */
 const RUNS_MAX = 3
 
-export function requestOf(target: Target, endsAt: number): TransactRequest & { readonly timeoutMs: number } {
+function requestOf(target: Target, endsAt: number): TransactRequest & { readonly timeoutMs: number } {
   const timeoutMs = Math.max(0, Math.ceil(endsAt - performance.now())) + COMMIT_MS
   return { ...target, timeoutMs, commitMs: COMMIT_MS, arrivedBeforeDrain: true }
 }
 
 export async function commitAlone(commit: Commit, { service }: CommitDeps): Promise<void> {
-  const { target, keys, endsAt, program, onlyOverwrites } = commit
+  const { target, keys, endsAt, program, onlyOverwrites, isReadOnly, unlockedKeys } = commit
   const outcome = await service.call('transact', {
     ...requestOf(target, endsAt),
-    keys,
-    onlyOverwrites,
+    ...{ keys, onlyOverwrites, isReadOnly, unlockedKeys },
     program: (cells, nowMs) => program({ read: () => cells }, nowMs),
   })
   if (outcome.type !== 'committed') throw errorOf(outcome)

@@ -6,17 +6,20 @@
 import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { TLSSocket } from 'node:tls'
+import type { Receiver } from '../../core/receiver.ts'
 import { slicedWriter } from '../../support/sliced-writes.ts'
 import { type Admission, OVERLOADED } from '../service/admission.ts'
+import { OPERATION_TIMEOUT_MS } from '../service/limits.ts'
 import type { QueuedReader } from '../service/read-queue.ts'
 import type { Caller } from '../service/requests.ts'
 import { auditCommand, type EndedCommand } from './audit.ts'
-import type { ClientState, Shared } from './commands/command.ts'
+import type { ClientState, Execution, Shared } from './commands/command.ts'
 import { CostlyWork } from './costly-work.ts'
 import { type Job, jobOf } from './execution.ts'
 import { errorOfRejected, isFailure } from './failures.ts'
 import { KeyQueues } from './key-queues.ts'
 import {
+  COMMIT_MS,
   REPLY_BYTES_MAX,
   RUNNING_COMMANDS_MAX,
   TURN_BYTES_MAX,
@@ -26,10 +29,12 @@ import {
 } from './limits.ts'
 import { evictionOf, overBudget } from './oversized.ts'
 import { ForeignProtocol, type Parsed, Parser, ProtocolError } from './parser.ts'
-import { type Plain, plainOf, planOf } from './plain-commands.ts'
+import { Pipeline } from './pipeline.ts'
+import { type Plain, plainOf, planOf, workOf } from './plain-commands.ts'
 import { encodeReply, type Protocol, type Reply, ReplyError } from './reply.ts'
 import { sizeOf, writeReplies } from './reply-writer.ts'
 import { type Action, nameOf, Session } from './session.ts'
+import type { Work } from './several-keys.ts'
 import { slices } from './time-slices.ts'
 
 export interface ConnectionHooks {
@@ -54,6 +59,7 @@ interface Slot extends EndedCommand {
   readonly reservedBytes: number
   wordCount: number
   requestBytes: number
+  isPipelined: boolean
 }
 
 /** Closing a socket with unread input resets it and may lose replies, so the client gets this long to close. */
@@ -90,6 +96,7 @@ export class Connection implements Caller, QueuedReader {
   readonly #parser: Parser
   readonly #session: Session
   readonly #queues: KeyQueues<Slot>
+  readonly #pipeline: Pipeline
   readonly #slots: Slot[] = []
   readonly #costlyWork = new CostlyWork<Slot>((slot) => this.#hasRoomFor(slot))
   /**
@@ -145,6 +152,7 @@ export class Connection implements Caller, QueuedReader {
       },
       (bucket, key) => this.#session.isWatching(bucket, key),
     )
+    this.#pipeline = new Pipeline(shared, () => this.#schedule())
     this.finished = new Promise((resolve) => socket.once('finish', resolve).once('close', () => resolve()))
     socket.on('error', () => this.destroy()).on('close', () => this.destroy())
     socket.on('data', (chunk: Buffer) => {
@@ -164,6 +172,15 @@ export class Connection implements Caller, QueuedReader {
       const awaitsClient = this.#running === 0 && (this.#parser.isInsideCommand || !this.#session.isAuthenticated)
       if (this.#output.writableLength > 0 || awaitsClient) this.destroy()
     })
+  }
+
+  /** See `Target.caller`. A command that starts just in time gets long enough for its outcome to be known. */
+  get timeLeftMs(): number | undefined {
+    if (this.#socket.destroyed) return 0
+    const oldest = this.#slots.find(({ reply }) => reply === null)
+    if (!oldest?.isPipelined) return undefined
+    const leftMs = oldest.startedAt + OPERATION_TIMEOUT_MS - performance.now()
+    return leftMs <= 0 ? 0 : Math.max(COMMIT_MS, Math.ceil(leftMs))
   }
 
   /** Answers the commands that have been read, and then closes. Later ones are not run. */
@@ -215,9 +232,11 @@ export class Connection implements Caller, QueuedReader {
 
   #advance(): void {
     const socket = this.#socket
-    if (socket.destroyed || this.#output.writableEnded) return
+    // The waiting commands of a broken connection are refused, so that they no longer count as running.
+    if (socket.destroyed || this.#output.writableEnded) return this.#pipeline.advance()
     do {
       this.#startCommands()
+      this.#pipeline.advance()
       this.#queues.flush()
     } while (this.#writeReplies())
     if (this.#turn === 'running') this.#turn = 'none'
@@ -255,7 +274,7 @@ export class Connection implements Caller, QueuedReader {
       this.#waiting = !('reply' in action) && this.#mustWait('job' in action && action.job.isExclusive) ? action : null
       if (this.#waiting !== null) return
       if ('key' in action) this.#runPlain(action)
-      else if ('job' in action) this.#run(action.job, action.bytes, action.wordCount)
+      else if ('job' in action) this.#run(action)
       else {
         this.#fill(this.#addSlot(action.isLast ? '' : this.#session.command, 1, 0, 0), action.reply)
         if (action.isLast) this.#state = 'closing'
@@ -326,18 +345,32 @@ export class Connection implements Caller, QueuedReader {
     const slot = this.#begin(command, 1, plain.bytes, plain.content ? 0 : this.#shared.node.largestValueBytes)
     if (slot === null) return
     slot.requestBytes = command.length + plain.key.length + (plain.content?.bytes.length ?? 0)
+    if (this.#session.isOrdered) return this.#enqueue(slot, workOf(plain), () => this.#executePlain(plain, slot))
     const refusal = overBudget(plain.content?.bytes, target, this.#shared)
     if (refusal !== null) this.#execute(jobOf(evictionOf(plain.key, refusal), this.#shared), slot)
-    else if (!this.#queues.gather(target, plain, slot)) this.#execute(jobOf(planOf(plain), this.#shared), slot)
+    else this.#executePlain(plain, slot)
   }
 
-  #run(job: Job, commandBytes: number, wordCount: number): void {
-    const slot = this.#begin(this.#session.command, Math.max(1, job.operations), commandBytes, job.reservedBytes)
+  #executePlain(plain: Plain, slot: Slot): void {
+    const isGathered = this.timeLeftMs !== 0 && this.#queues.gather(slot.target, plain, slot)
+    if (!isGathered) this.#execute(jobOf(planOf(plain), this.#shared), slot)
+  }
+
+  #run({ job, bytes, wordCount, work }: Extract<Action, { job: Job }>): void {
+    const slot = this.#begin(this.#session.command, Math.max(1, job.operations), bytes, job.reservedBytes)
     if (slot === null) return
     slot.requestBytes = this.#session.requestBytes
     slot.wordCount = wordCount
     this.#wordCount += wordCount
-    this.#execute(job, slot)
+    if (job.isExclusive || !this.#session.isOrdered) this.#execute(job, slot)
+    else this.#enqueue(slot, work, () => this.#execute(job, slot))
+  }
+
+  #enqueue(slot: Slot, work: Work | undefined, runAlone: () => void): void {
+    slot.isPipelined = true
+    if (work?.isWrite) for (const key of work.keys) this.#shared.writers.note(key, this.#session.client.id, this.#now)
+    const { resolve, reject } = this.#receiverOf(slot)
+    this.#pipeline.waiting.push({ slot, work, runAlone, resolve, reject, execution: () => this.#executionOf(slot) })
   }
 
   /** Null if the command is refused. */
@@ -355,6 +388,14 @@ export class Connection implements Caller, QueuedReader {
 
   #execute(job: Job, slot: Slot): void {
     this.#isExclusive = job.isExclusive
+    job.run(this.#executionOf(slot), this.#receiverOf(slot))
+  }
+
+  #receiverOf(slot: Slot): Receiver<Reply> {
+    return { resolve: (reply) => this.#end(slot, reply), reject: (error) => this.#fail(slot, error) }
+  }
+
+  #executionOf(slot: Slot): Execution {
     let readBytes = 0
     let heldBytes = 0
     const holdAtLeast = (bytes: number): void => {
@@ -371,10 +412,7 @@ export class Connection implements Caller, QueuedReader {
     }
     const runCostly = (work: () => void): void => this.#costlyWork.add(slot, work)
     const { target, protocol } = slot
-    job.run(
-      { shared: this.#shared, target, protocol, note: slot, queues: this.#queues, hold, holdAtLeast, runCostly },
-      { resolve: (reply) => this.#end(slot, reply), reject: (error) => this.#fail(slot, error) },
-    )
+    return { shared: this.#shared, target, protocol, note: slot, queues: this.#queues, hold, holdAtLeast, runCostly }
   }
 
   #fail(slot: Slot, error: unknown): void {
@@ -387,6 +425,7 @@ export class Connection implements Caller, QueuedReader {
     this.#hooks.onServed?.(isFailure(reply), ms)
     this.#running--
     runningCommands--
+    if (slot.isPipelined) this.#pipeline.running--
     this.#isExclusive = false
     this.#bytes -= slot.bytes
     this.#wordCount -= slot.wordCount
@@ -407,6 +446,7 @@ export class Connection implements Caller, QueuedReader {
       reservedBytes,
       wordCount: 0,
       requestBytes: 0,
+      isPipelined: false,
       deleted: undefined,
       waitsOnPurpose: false,
       reply: null,

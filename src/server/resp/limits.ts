@@ -72,6 +72,8 @@ export const WINDOW_BYTES: number = 32 * MIB
 export const RUNNING_COMMANDS_MAX: number = 32 * KIB
 /** The keys that the pages of all listings in progress may have together. Further listings wait. */
 export const LISTED_KEYS_MAX = 4000
+/** After a command has waited this long, its group may lock keys that other connections keep writing. */
+export const PIPELINE_BEHIND_MS = 500
 /** The keys of one command that are in progress together. */
 export const GROUP_KEYS_MAX = 32
 

@@ -14,6 +14,7 @@ import { GET_STRING } from './commands/plans.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from './limits.ts'
 import { copyOf } from './parser.ts'
 import { OK } from './reply.ts'
+import type { Work } from './several-keys.ts'
 
 export interface Plain extends Item {
   readonly type: 'plain'
@@ -62,6 +63,17 @@ export function planOf({ key, content, ttlMs }: Plain): CommandPlan {
     reply: ([result]) =>
       content ? OK : result?.status === 'wrong-type' ? WRONG_TYPE : (result?.content?.bytes ?? null),
   }
+}
+
+const [GET_WORD, SET_WORD, PX_WORD] = [Buffer.from('get'), Buffer.from('set'), Buffer.from('px')]
+
+/** The command as words again, for a transaction. */
+export function workOf({ key, content, ttlMs }: Plain): Work {
+  const words: [Buffer, ...Buffer[]] = content
+    ? [SET_WORD, Buffer.from(key), content.bytes as Buffer]
+    : [GET_WORD, Buffer.from(key)]
+  if (ttlMs !== null) words.push(PX_WORD, Buffer.from(String(ttlMs)))
+  return { commands: [words], keys: [key], isWrite: content !== undefined }
 }
 
 /** Compares ignoring case. `lower` must consist of lower-case letters. */

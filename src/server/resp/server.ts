@@ -12,6 +12,7 @@ import type { Admission } from '../service/admission.ts'
 import { KvService } from '../service/kv-service.ts'
 import { SERVICE_LIMITS } from '../service/limits.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
+import { RecentWriters } from '../../extensions/key-commands/model/groups.ts'
 import type { RedisCounters } from '../../support/telemetry/traffic.ts'
 import type { Shared } from './commands/command.ts'
 import { sentinelCommands } from './commands/sentinel.ts'
@@ -38,6 +39,7 @@ export interface RespServerOptions {
   /** Entries of the form `number=bucket`. */
   readonly databases: readonly string[]
   readonly isMultiLoose: boolean
+  readonly isUnordered?: boolean
   /** Whether the first write to a database creates a cache instead of an atomic bucket. */
   readonly createsCaches: boolean
   readonly programs: RedisPrograms
@@ -86,6 +88,8 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
     databases: new Databases(node, service, options.databases, options.createsCaches),
     limits,
     isMultiLoose: options.isMultiLoose,
+    isUnordered: options.isUnordered ?? false,
+    writers: new RecentWriters(),
     port: options.port,
     programs: options.programs,
     random: () => options.programs.random(),

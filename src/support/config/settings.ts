@@ -132,6 +132,7 @@ export const SettingsSchema = Type.Object({
   }),
   respCache: switched('create the buckets of Redis databases as caches, which evict, instead of atomic'),
   respLooseMulti: switched('run a Redis MULTI with several keys or a scan as a plain batch, which is not atomic'),
+  respUnordered: switched('let the Redis commands of a connection on different keys run concurrently, which is faster'),
   peerHost: listenAddress('address to listen on for other nodes'),
   peerPort: port('port to listen on for other nodes', 7481),
   advertise: nullableText(

@@ -95,6 +95,7 @@ export async function listenForRedis(
     databases,
     createsCaches: settings.respCache,
     isMultiLoose: settings.respLooseMulti,
+    isUnordered: settings.respUnordered,
     tls: tls && {
       terminate: (listener) => terminateTls(listener, tls, HTTP_LIMITS.headersTimeoutMs),
       allowsPlainText: tls.allowsPlainHttp,
