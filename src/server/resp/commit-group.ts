@@ -45,10 +45,10 @@ function requestOf(target: Target, endsAt: number): TransactRequest & { readonly
 }
 
 export async function commitAlone(commit: Commit, { service }: CommitDeps): Promise<void> {
-  const { target, keys, endsAt, program, onlyOverwrites, isReadOnly, unlockedKeys } = commit
+  const { target, endsAt, program, ...options } = commit
   const outcome = await service.call('transact', {
     ...requestOf(target, endsAt),
-    ...{ keys, onlyOverwrites, isReadOnly, unlockedKeys },
+    ...options,
     program: (cells, nowMs) => program({ read: () => cells }, nowMs),
   })
   if (outcome.type !== 'committed') throw errorOf(outcome)

@@ -45,13 +45,16 @@ export function groupSizeOf({ node }: Shared, keysMax: number = GROUP_KEYS_MAX):
 }
 
 /**
- * The job for a task that uses only these distinct keys of an atomic database. Without a `Pipeline` to order it, the job
- * holds the keys' queues while it runs, so the task must not submit operations to them.
+ * The job for a task that uses only these keys, which must be distinct. The job holds the keys' queues while it runs,
+ * so the task must not submit operations to them.
  */
 export function jobOnKeys(keys: readonly string[], task: Task, shared: Shared): Job {
-  if (keys.length > groupSizeOf(shared)) return exclusiveJob(task)
-  const inTurn: Task = (execution) => execution.queues.inTurn(keys, () => task(execution))
-  return concurrentJob(shared.isUnordered ? inTurn : task, keys.length, keys.length * shared.node.largestValueBytes)
+  return jobOfSize(keys.length, (execution) => execution.queues.inTurn(keys, () => task(execution)), shared)
+}
+
+export function jobOfSize(keys: number, task: Task, shared: Shared): Job {
+  if (keys > groupSizeOf(shared)) return exclusiveJob(task)
+  return concurrentJob(task, keys, keys * shared.node.largestValueBytes)
 }
 
 export function jobOf(plan: CommandPlan, shared: Shared): Job {

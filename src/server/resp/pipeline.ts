@@ -1,6 +1,6 @@
 // Keeps the order of one connection's commands in an atomic database, by running one *group* of them at a time. Commands
 // on one key go to that key's queue, where they share rounds. Other neighbours may be one transaction, which locks only
-// the keys that it writes. If that fails without a write, they run in smaller groups, so an error has only its command.
+// the keys that it writes. If that fails without a write, they run in smaller groups, so an error hits only its command.
 //
 // Invariant: the replies and the stored values are those of running the commands one after the other.
 

@@ -13,7 +13,7 @@ export interface TransactionLimits {
 }
 
 /** Fewer large values are more likely to belong together than to be a bulk call. */
-const BULK_PUTS_MIN = 17
+export const BULK_PUTS_MIN = 17
 
 /** The size of the values that the operations leave in their keys, if they only put values or change expiries. */
 export function newBytesIn(operations: readonly KeySteps[]): number {
@@ -23,19 +23,27 @@ export function newBytesIn(operations: readonly KeySteps[]): number {
   return values.values().reduce((sum, { length }) => sum + length, 0)
 }
 
-/** Whether the operations exceed a transaction, and are all reads, all deletes, or all plain puts with their expiries. */
-export function isOversizedBulk(
+/**
+ * Returns `oversized` for a bulk call that exceeds a transaction: all reads, all deletes, or all plain puts with their
+ * expiries. Returns `puts` for such puts that fit, and whose transaction need not read the values that they replace.
+ */
+export function bulkOf(
   operations: readonly KeySteps[],
   areReads: boolean,
   limits: TransactionLimits,
-): boolean {
+): 'oversized' | 'puts' | null {
   const byKey = [...Map.groupBy(operations, ({ key }) => key).values()]
-  const arePuts = byKey.every((ofKey) =>
-    ofKey.every((one, at) => isPlain(one, 'put') || (at > 0 && isPlain(one, 'touch'))),
-  )
-  if (byKey.length > limits.keysMax) return arePuts || areReads || operations.every((one) => isPlain(one, 'delete'))
+  const arePuts = byKey.every((ofKey) => ofKey.every((one, at) => isPut(one) || (at > 0 && isPlain(one, 'touch'))))
+  if (byKey.length > limits.keysMax)
+    return arePuts || areReads || operations.every((one) => isPlain(one, 'delete')) ? 'oversized' : null
   const puts = operations.filter((one) => isPlain(one, 'put'))
-  return arePuts && puts.length >= BULK_PUTS_MIN && newBytesIn(puts) > limits.bytesMax
+  if (!arePuts || puts.length < BULK_PUTS_MIN) return null
+  return newBytesIn(puts) > limits.bytesMax ? 'oversized' : 'puts'
+}
+
+/** An expiry that has passed turns a put or a touch into a delete. */
+function isPut(operation: KeySteps): boolean {
+  return isPlain(operation, 'put') || (isPlain(operation, 'delete') && operation.steps[0]?.expiresAtMs !== null)
 }
 
 function isPlain({ steps: [step, second] }: KeySteps, op: Step['op']): boolean {

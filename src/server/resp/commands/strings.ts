@@ -37,7 +37,8 @@ function afterGet(words: Words, step: Step, atomicFeature?: string): CommandPlan
 }
 
 function putOf(content: Content, { fields, isPast }: Expiry = NO_EXPIRY): Step {
-  return isPast ? DELETE : { ...GET, op: 'put', content, ttlMs: fields.ttlMs, expiresAtMs: fields.expiresAtMs }
+  const { ttlMs, expiresAtMs } = fields
+  return isPast ? { ...DELETE, expiresAtMs } : { ...GET, op: 'put', content, ttlMs, expiresAtMs }
 }
 
 function positiveExpiryOf(word: Buffer | undefined, unit: TimeUnit, words: Words, context: Context): Expiry {

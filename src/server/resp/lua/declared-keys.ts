@@ -1,4 +1,4 @@
-// Tells from its source whether a script can use only its declared keys. Such a script runs concurrently with the
+// Tells from its source whether a script can use only its declared keys. Such a script may run together with the
 // connection's commands on other keys. Any other must run alone, because those commands could overtake it on a key that
 // it has not revealed yet.
 //
