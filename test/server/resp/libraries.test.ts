@@ -151,7 +151,7 @@ it('@keyv/redis and cache-manager store, find and delete many keys at once', WIT
   expect(await keyv.get('c')).toBeUndefined()
 })
 
-it('@keyv/redis stores nothing of more than 256 keys or 1 MiB, except in a cache', WITHIN, async () => {
+it('@keyv/redis stores many keys, but a few values of over 1 MiB together only in a cache', WITHIN, async () => {
   await configure(cluster, 'redis-7', { preset: 'cache', w: 'all' })
   for (const database of [3, 7]) {
     const keyv = createKeyv(`redis://127.0.0.1:${portOf(0)}/${database}`)
@@ -162,7 +162,7 @@ it('@keyv/redis stores nothing of more than 256 keys or 1 MiB, except in a cache
       [2, 'x'.repeat(600_000)],
     ] as const) {
       await keyv.setMany(range(count).map((at) => ({ key: `${count}:${at}`, value })))
-      expect(await keyv.has(`${count}:0`)).toBe(database === 7)
+      expect(await keyv.has(`${count}:0`)).toBe(count > 2 || database === 7)
     }
   }
 })

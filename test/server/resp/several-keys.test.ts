@@ -171,7 +171,7 @@ it('takes 256 keys, and refuses more keys or more data without writing anything'
   const keys = range(257).map((at) => `many:${at}`)
   const tooMany = matching(/^-TOOLARGE a transaction uses at most 256 keys/)
   const setAll = "for at = 0, ARGV[1] - 1 do redis.call('set', 'many:' .. at, 1) end"
-  expect(await exec(client, ...keys.map((key) => `SET ${key} 1`))).toEqual(['*257', ...keys.map(() => tooMany)])
+  expect(await exec(client, ...keys.map((key) => `INCR ${key}`))).toEqual(['*257', ...keys.map(() => tooMany)])
   expect(await client.send('MSETNX', ...keys.flatMap((key) => [key, 1]))).toEqual(tooMany)
   expect(await client.send('EVAL', setAll, 0, 1e9)).toEqual(tooMany)
   expect([await client.send('WATCH', ...keys), await exec(client, 'SET many:0 1')]).toEqual([tooMany, ['*1', tooMany]])

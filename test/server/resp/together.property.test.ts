@@ -5,53 +5,32 @@
 
 import * as fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
 import { DEFAULT_TIMINGS } from '../../../src/server/node/options.ts'
 import { CommitGroup } from '../../../src/server/resp/commit-group.ts'
-import { RedisPrograms } from '../../../src/server/resp/programs.ts'
-import { createRespServer } from '../../../src/server/resp/server.ts'
-import { AccessControl } from '../../../src/server/service/access-control.ts'
-import { Admission } from '../../../src/server/service/admission.ts'
-import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
-import { RedisCounters } from '../../../src/support/telemetry/traffic.ts'
-import { startCluster, StoppedClock, type TestNode } from '../http/in-memory-node.ts'
+import { StoppedClock, type TestNode } from '../http/in-memory-node.ts'
 import { RawClient, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
 import { IS_RELEASE } from '../../suites.ts'
+import { InMemoryPorts } from './in-memory-ports.ts'
 
 const CONNECTIONS = 15
-const RUNS = { numRuns: IS_RELEASE ? 12 : 4, endOnFailure: true }
+const RUNS = IS_RELEASE ? 12 : 4
 /** A heartbeat in flight while the clocks move must not look like skew. */
 const TIMINGS = { ...DEFAULT_TIMINGS, heartbeatMs: 100, failureTimeoutMs: 30_000, clockBoundMs: 3_600_000 }
 const DATABASES = { atomic: 0, cache: 1 }
 
 const clocks = [0, 0, 100].map((aheadMs) => Object.assign(new StoppedClock(), { nowMs: Date.now() + aheadMs }))
-const stops: (() => unknown)[] = []
 const clients: RawClient[] = []
-let nodes: TestNode[]
+let ports: InMemoryPorts
+let nodes: readonly TestNode[]
 let cases = 0
 
 beforeAll(async () => {
-  const nextMicrosOf = (at: number) => () => nodes[at]!.nextMicros()
-  const programs = clocks.map((_, at) => new RedisPrograms(1 << 20, vi.fn(), Math.random, nextMicrosOf(at)))
-  nodes = await startCluster(
-    (at) => ({ clock: clocks[at], programs: programs[at], timings: TIMINGS }),
-    (stop) => stops.push(stop),
-  )
-  await nodes[0]!.putBucket('redis-0', { conflict: 'atomic' })
-  await nodes[0]!.putBucket('redis-1', { conflict: 'lww', eviction: true, durability: 'memory' })
-  for (const [at, node] of nodes.entries()) {
-    const server = await createRespServer({
-      ...{ node, programs: programs[at]!, hosts: ['127.0.0.1'], port: 0, logger: SILENT_LOGGER, tls: null },
-      ...{ access: new AccessControl(null), admission: new Admission(NODE_EVENT_LOOP), counters: new RedisCounters() },
-      ...{ databases: [], isMultiLoose: false, createsCaches: false },
-    })
-    stops.unshift(() => server.close(0))
-    while (clients.length < ((at + 1) * CONNECTIONS) / nodes.length) clients.push(await RawClient.connect(server.port))
-  }
+  ports = await InMemoryPorts.start((at) => ({ clock: clocks[at], timings: TIMINGS }))
+  nodes = ports.nodes
+  for (const { port } of ports.servers)
+    for (let count = 0; count < CONNECTIONS / nodes.length; count++) clients.push(await RawClient.connect(port))
 })
-afterAll(async () => {
-  for (const stop of stops) await stop()
-})
+afterAll(() => ports[Symbol.asyncDispose]())
 
 /** The commands of one caller. A word that starts with `$` is a key. */
 type Call = string[][]
@@ -105,9 +84,16 @@ function send(client: RawClient, prefix: string, call: Call): Promise<Wire[]> {
 const turnIn = (replies: Wire[]): number => Number(/turn (\d+)/.exec(String(replies))?.[1])
 const timesIn = (replies: Wire[]): number[] => (String(replies).match(/(?<= at )\d{16}/g) ?? []).map(Number)
 const timeless = (replies: Wire[]): string => JSON.stringify(replies).replaceAll(/ at \d{16}/g, '')
-const STATE: Call = ['$log', '$a', '$b'].flatMap((key) => ['GET', 'HGETALL', 'ZCARD', 'TTL'].map((name) => [name, key]))
+const STATE: Call = ['$log', '$a', '$b', '$c', '$d'].flatMap((key) =>
+  ['GET', 'HGETALL', 'ZCARD', 'TTL'].map((name) => [name, key]),
+)
 
-async function compare(database: keyof typeof DATABASES, from: 'one' | 'many', call: fc.Arbitrary<Call>) {
+async function compare(
+  database: keyof typeof DATABASES,
+  from: 'one' | 'many',
+  call: fc.Arbitrary<Call>,
+  numRuns = RUNS,
+) {
   await Promise.all(clients.map((client) => client.send('SELECT', DATABASES[database])))
   const first = clients[0]!
   const wave = fc.record({
@@ -136,7 +122,7 @@ async function compare(database: keyof typeof DATABASES, from: 'one' | 'many', c
       for (const clock of clocks) clock.nowMs += thenMs
     }
   })
-  await fc.assert(property, RUNS)
+  await fc.assert(property, { numRuns, endOnFailure: true })
 }
 
 describe('together equals alone', () => {
@@ -158,6 +144,20 @@ describe('together equals alone', () => {
     const plain = command.map((words) => [words])
     const watching = command.map((words) => [['WATCH', '$a'], ['MULTI'], words, ['EXEC']])
     await compare('atomic', 'one', fc.oneof({ arbitrary: plain, weight: 5 }, watching, scriptOrMulti(['$a'], command)))
+  })
+
+  test('for the groups of a pipeline on many keys', async () => {
+    const keys = ['$a', '$b', '$c', '$d']
+    const reads = commandOn(keys, ['GET $', 'TTL $', 'HGETALL $', 'ZCARD $', 'MGET $ $b', 'EXISTS $ $c $c'])
+    const onSeveral = ['MSET $ 1 $d 2', 'MSETNX $ 1 $c 2', 'DEL $ $a', 'RENAME $ $b', 'SETEX $ 5 6', 'SET $ 1 EX x']
+    const command = fc.oneof(reads, commandOn(keys, ON_ANY_KEY), commandOn(keys, onSeveral))
+    const single = command.map((words) => [words])
+    const multi = fc.array(command, { maxLength: 3 }).map((commands) => [['MULTI'], ...commands, ['EXEC']])
+    const script = scriptOrMulti(['$log', '$a'], commandOn(['$a'], ON_ANY_KEY))
+    ports.takeTransactions(0)
+    await compare('atomic', 'one', fc.oneof({ arbitrary: single, weight: 8 }, multi, script), 5 * RUNS)
+    const groups = ports.takeTransactions(0).filter(({ unlockedKeys, isReadOnly }) => unlockedKeys && !isReadOnly)
+    expect(groups.some(({ unlockedKeys }) => unlockedKeys!.size > 0)).toBe(true)
   })
 
   test('for TIME outside a script', async () => {

@@ -1,6 +1,7 @@
 // What transactions read: at one instant without locks, within a limit, and their own results after a lost reply.
 
-import { expect, test } from 'vitest'
+import * as fc from 'fast-check'
+import { expect, test, vi } from 'vitest'
 import type { KeyOperation } from '../../../../../src/extensions/atomic/model/operations.ts'
 import type { Locking } from '../../../../../src/extensions/atomic/model/lock.ts'
 import type { Cells } from '../../../../../src/extensions/key-commands/model/steps.ts'
@@ -8,7 +9,7 @@ import type { CommandReply } from '../../../../../src/extensions/atomic/model/me
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { beginAtomic } from '../atomic/atomic-helpers.ts'
 import { MIB, type Scenario } from '../scenario.ts'
-import { ABSENT, add, begin, get, intercept, put, run, valuesOf } from './transaction-helpers.ts'
+import { ABSENT, add, begin, get, hold, intercept, put, run, valuesOf } from './transaction-helpers.ts'
 
 const remove = (key: string): KeyOperation => ({ op: 'delete', key })
 const lost = (reply: CommandReply): CommandReply => ({ ...reply, verdict: 'no-quorum', mayApply: true, results: [] })
@@ -51,8 +52,105 @@ test('a transaction that only reads takes no lock while a member is down', async
   expect(entriesOf(scenario)).toEqual(before)
 })
 
+/** Makes the host's node use the double collect, because it cannot read with one peer. */
+function withoutPairReads(host: Host) {
+  return vi.spyOn(host.node!.components!.replicas, 'localReader').mockReturnValue(null)
+}
+
+const watchPasses = (host: Host) => vi.spyOn(host.node!.components!.atomic.locks, 'observe')
+
+test.for([1, 2, 3, 5])('a read with one peer gets what the double collect gets, on %i nodes', async (nodes) => {
+  const scenario = await beginAtomic({ nodes })
+  const { cluster } = scenario
+  const key = fc.constantFrom('a', 'b', 'c')
+  const change = fc.oneof(
+    key.map(remove),
+    key.map((one) => add(one, 1)),
+    key.map((one) => put(one, '7', { ttlMs: 1500 })),
+  )
+  const host = fc.constantFrom(...cluster.hosts)
+  const step = fc.tuple(fc.array(change, { minLength: 1, maxLength: 2 }), host, host, fc.constantFrom(0, 200, 2000))
+  const valuesThrough = async (reader: Host) => {
+    const outcome = await run(scenario, reader, [get('a'), get('b'), get('c')])
+    const results = outcome.type === 'committed' ? outcome.results! : expect.unreachable()
+    return results.map((result) => (result.type === 'found' ? result.versions : result.type))
+  }
+  let pairReads = 0
+  for (const [changes, writer, reader, thenMs] of await fc.sample(step, { numRuns: 25 })) {
+    await run(scenario, writer, changes)
+    await cluster.time.runFor(thenMs)
+    using passes = watchPasses(reader)
+    const values = await valuesThrough(reader)
+    if (passes.mock.calls.length === 0) pairReads++
+    using _ = withoutPairReads(reader)
+    expect(values).toEqual(await valuesThrough(reader))
+  }
+  if (nodes <= 3) expect(pairReads).toBeGreaterThan(12)
+})
+
+test.for(['nothing', 'a write', 'a sweep'] as const)(
+  'a read with one peer is trusted only if its own votes stay the same: %s between its looks',
+  async (event) => {
+    const scenario = await beginAtomic({ nodes: 3 })
+    const { cluster, r0, r1 } = scenario
+    await scenario.put(r0, 'old', {}, 'a')
+    await cluster.time.runFor(100)
+    const { replicas } = r1.node!.components!
+    const request = replicas.request.bind(replicas)
+    const [confirmed, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    vi.spyOn(replicas, 'request').mockImplementationOnce(async (...args) => {
+      const reply = await request(...args)
+      confirmed.resolve()
+      await gate.promise
+      return reply
+    })
+    const passes = watchPasses(r1)
+    const reading = begin(r1, [get('a'), get('b')], { timeoutMs: 600_000 })
+    await cluster.time.runToCompletion(confirmed.promise)
+    if (event === 'a write') await scenario.put(r0, 'new', {}, 'a')
+    if (event === 'a sweep') await scenario.put(r0, 'brief', {}, 'b').then(() => scenario.delete(r0, 'b'))
+    await cluster.time.runFor(100)
+    await scenario.until(() => scenario.records(r1) === 1)
+    gate.resolve()
+    expect(await cluster.time.runToCompletion(reading)).toMatchObject({ type: 'committed' })
+    expect(passes.mock.calls.length > 0).toBe(event !== 'nothing')
+  },
+)
+
+test('a node that has missed a write does not answer from its own votes', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r0, r1 } = scenario
+  await scenario.cutOff(r1)
+  await run(scenario, r0, [put('a', '1'), put('b', '1')])
+  await scenario.reunite()
+  expect(await run(scenario, r1, [get('a'), get('b')])).toMatchObject({
+    results: [{ type: 'found' }, { type: 'found' }],
+  })
+})
+
+test('a program does not get an unlocked key that another transaction holds, and never locks it', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r0, r1 } = scenario
+  const locked = new Set<string>()
+  intercept(r0, ({ key }, send) => {
+    locked.add(key)
+    return send()
+  })
+  const given: string[][] = []
+  const program = async (cells: Cells) => {
+    given.push([...cells.keys()])
+    return cells
+  }
+  const options = { keys: ['a', 'b'], unlockedKeys: new Set(['b']), program }
+  await run(scenario, r0, [], options)
+  await hold(scenario, r1, 'b')
+  await run(scenario, r0, [], options)
+  expect([given, [...locked]]).toEqual([[['a', 'b'], ['a']], ['a']])
+})
+
 /** Holds back each read of the host's node until the test lets it go. */
 function gateReads(host: Host) {
+  withoutPairReads(host)
   const { locks } = host.node!.components!.atomic
   const observe = locks.observe.bind(locks)
   const gates = new Map<string, () => Promise<unknown>>()
