@@ -26,8 +26,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   mutant('read-key-not-held', [
     edit(
       'extensions/atomic/transaction-body.ts',
-      '    mayWrite,\n',
-      '    mayWrite,\n    isOnlyRead: (key) => !program && ops.every((one) => one.key !== key || isReading(one)),\n',
+      '    mayWrite: isWrite,\n',
+      '    mayWrite: isWrite,\n    isOnlyRead: (key) => !program && ops.every((one) => one.key !== key || isReading(one)),\n',
     ),
     edit(
       TRANSACTION,
@@ -150,7 +150,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     edit('extensions/atomic/optimistic-read.ts', 'keys.length === 1 ||', 'keys.length >= 1 ||'),
   ]),
   mutant('unlocked-read-ignores-lock', [
-    edit('extensions/atomic/optimistic-read.ts', ' || hidesValue(seen.register?.lock ?? null))', ')'),
+    edit('extensions/atomic/optimistic-read.ts', '!hidesValue(register.lock) && ', ''),
   ]),
   mutant('current-check-takes-no-lock', [
     edit(LOCK, '= isStale(read, cell) &&', "= read.condition === 'version' && key !== lock.anchor && cell.value &&"),
