@@ -26,6 +26,8 @@ export interface PairRead {
   readonly tally: CommandTally
 }
 
+type Quorum = readonly [self: string] | readonly [self: string, peer: string]
+
 interface OwnVote {
   readonly name: KeyName
   readonly expect: { readonly keyState: KeyState | null; digest: string | null }
@@ -39,26 +41,12 @@ export async function readWithPeer(
   keys: readonly string[],
   bytesMax: number,
 ): Promise<PairRead | null> {
-  const { replicas, clock, hedgeMs } = deps
   const names = keys.map((key) => keyNameIn(plan, key))
-  const quorum = quorumOfAll(deps, plan, names)
-  const configVersion = replicas.configVersionOf(plan.name.bucket)
-  const votes = quorum && ownVotes(deps, names, bytesMax, true)
-  if (quorum === null || configVersion === null || votes === null) return null
-
-  const [, peer] = quorum
-  if (peer !== undefined) {
-    const budgetMs = Math.min(hedgeMs, plan.deadlineAt - clock.monotonic())
-    const options = { budgetMs: Math.max(1, budgetMs), trace: plan.options.trace ?? null }
-    const reply = await replicas.request(peer, readBatchOf(votes, configVersion, true), options)
-    const isConfirmed = reply.type === 'read-batch' && votes.every((_, at) => reply.results[at] === true)
-    const current = replicas.configVersionOf(plan.name.bucket)
-    const isSameCluster =
-      current?.membersDigest === configVersion.membersDigest &&
-      current.settingsVersion === configVersion.settingsVersion
-    const again = isConfirmed && isSameCluster ? ownVotes(deps, names, Infinity, false) : null
-    if (!again?.every((vote, at) => isSameVote(vote, votes[at] as OwnVote))) return null
-  }
+  const quorums = quorumsOfAll(deps, plan, names)
+  const votes = quorums.length === 0 ? null : ownVotes(deps, names, bytesMax, true)
+  if (votes === null) return null
+  const quorum = await confirmingQuorum(deps, plan, quorums, votes)
+  if (quorum === null) return null
   const registers = votes.map(({ expect }) => {
     const bytes = expect.keyState?.versions[0]?.content?.bytes
     return bytes ? decodeRegister(bytes) : null
@@ -67,20 +55,46 @@ export async function readWithPeer(
   return { registers, tally: { answers, granted: quorum.length, durable: 0 } }
 }
 
-/** This node, and the peer that makes it a quorum of every key unless it is one alone. Null if there is no such peer. */
-function quorumOfAll({ replicas }: PairReadDeps, plan: KeyPlan, names: readonly KeyName[]): readonly string[] | null {
+/** The first of the quorums that held these votes at one instant. */
+async function confirmingQuorum(
+  deps: PairReadDeps,
+  { name, options, deadlineAt }: KeyPlan,
+  quorums: readonly Quorum[],
+  votes: readonly OwnVote[],
+): Promise<Quorum | null> {
+  const { replicas, clock, hedgeMs } = deps
+  const configVersion = replicas.configVersionOf(name.bucket)
+  if (configVersion === null) return null
+  for (const quorum of quorums) {
+    const [, peer] = quorum
+    if (peer === undefined) return quorum
+    const budgetMs = Math.max(1, Math.min(hedgeMs, deadlineAt - clock.monotonic()))
+    const request = readBatchOf(votes, configVersion, true)
+    const reply = await replicas.request(peer, request, { budgetMs, trace: options.trace ?? null })
+    // Right after a write, one of the peers may not have synced its vote yet.
+    if (reply.type !== 'read-batch' || !votes.every((_, at) => reply.results[at] === true)) continue
+    const { membersDigest, settingsVersion } = replicas.configVersionOf(name.bucket) ?? {}
+    if (membersDigest !== configVersion.membersDigest || settingsVersion !== configVersion.settingsVersion) return null
+    const names = votes.map((vote) => vote.name)
+    const again = ownVotes(deps, names, Infinity, false)
+    return again?.every((vote, at) => isSameVote(vote, votes[at] as OwnVote)) ? quorum : null
+  }
+  return null
+}
+
+/** The quorums that all the keys have, and that this node forms alone or with one peer. The nearest comes first. */
+function quorumsOfAll({ replicas }: PairReadDeps, plan: KeyPlan, names: readonly KeyName[]): readonly Quorum[] {
   const { ring, self, primaries } = plan
-  if (majorityOf(primaries.length) > 2) return null
+  if (majorityOf(primaries.length) > 2) return []
   let peers = nearFirst(replicas, plan, primaries, 2).filter(
     (member) => member !== self && replicas.reachable(member) && !replicas.hedges.silent.has(member),
   )
   for (const { partition } of names) {
     const { readers, others } = ring.quorumsOf(partition)
-    if (others !== null || readers.length !== primaries.length || !readers.includes(self)) return null
+    if (others !== null || readers.length !== primaries.length || !readers.includes(self)) return []
     if (!peers.every((peer) => readers.includes(peer))) peers = peers.filter((peer) => readers.includes(peer))
   }
-  if (primaries.length === 1) return [self]
-  return peers[0] === undefined ? null : [self, peers[0]]
+  return primaries.length === 1 ? [[self]] : peers.map((peer) => [self, peer])
 }
 
 /** Null unless this node has a durable vote or no record for each key. Without `copies`, the values must not be used. */

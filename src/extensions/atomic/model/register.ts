@@ -184,15 +184,17 @@ function readLock(reader: ByteReader): Lock {
   const owner = reader.text()
   const lockedAtMs = reader.varint()
   const patienceMs = reader.varint()
+  let left = reader.count(3)
+  if (left === 0) return { attempt, anchor, owner, lockedAtMs, patienceMs, writes: NO_WRITES }
   const writes = new Map<string, Write>()
-  for (let left = reader.count(3); left > 0; left--) {
+  for (; left > 0; left--) {
     const key = reader.text()
     const flags = reader.u8()
     const revision = reader.varint()
     const value = readValue(reader, flags, revision, false)
     writes.set(key, { revision, value, keepsContent: (flags & KEEPS_CONTENT) !== 0 })
   }
-  return { attempt, anchor, owner, lockedAtMs, patienceMs, writes: writes.size > 0 ? writes : NO_WRITES }
+  return { attempt, anchor, owner, lockedAtMs, patienceMs, writes }
 }
 
 function readValue(reader: ByteReader, flags: number, revision: number, isLast: boolean): Value | null {
