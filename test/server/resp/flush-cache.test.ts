@@ -45,8 +45,10 @@ test.for([
   onTestFinished(() => keyv.disconnect())
   await keyv.setMany(KEYS.map((key) => ({ key, value: 'old'.padEnd(200) })))
   const bucket = keyv.client.bucket(`redis-${database}`)
-  await bucket.set('other/page', 'kept')
   expect(await countValues(database)).not.toContain(':0')
+  // A full cache may evict any key, so the neighbour needs room.
+  if (neighbour) await configure(cluster, `redis-${database}`, { preset: 'cache', maxBytes: '1MiB' })
+  await bucket.set('other/page', 'kept')
   await (how === 'FLUSHDB' ? send(0, database, 'FLUSHDB') : keyv.clear())
   expect(await countValues(database)).toEqual([':0', ':0', ':0', ':0'])
   expect((await bucket.get('other/page')) ?? null).toBe(neighbour)
