@@ -1,4 +1,4 @@
-// Which keys a delete by prefix covers.
+// Which keys a prefix covers.
 
 import { keyStartsWith, prefixesOfNames } from './binary-keys.ts'
 
@@ -33,4 +33,11 @@ export function scopeOfPrefix(
 /** Whether the key is under the prefix of transaction records. Such a key is a record only in an atomic bucket. */
 export function isRecordKey(key: string): boolean {
   return key.startsWith(RECORD_PREFIX)
+}
+
+/** The longest prefix of all the keys, in whole characters. There must be a key. */
+export function commonPrefixOf(keys: readonly string[]): string {
+  let prefix = keys[0] as string
+  for (const key of keys) while (!key.startsWith(prefix)) prefix = prefix.slice(0, -1)
+  return prefix.isWellFormed() ? prefix : prefix.slice(0, -1)
 }

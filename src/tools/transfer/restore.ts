@@ -1,18 +1,17 @@
 // Runs `quorate restore`. It checks the whole file, plans without changing anything, and only then configures buckets,
 // writes keys and prunes, in that order. All passes over the file use one descriptor. The steps are in `restore/`.
 
-import { isRecordKey, RECORD_PREFIX } from '../../support/prefix-scope.ts'
-import { shellWord } from '../../support/shell-word.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'
 import { hintsWarning } from '../command/hints-warning.ts'
-import { counted, escapeText, quote } from '../command/text.ts'
+import { escapeText, quote } from '../command/text.ts'
 import { BackupFile } from './backup-format.ts'
-import { hasPendingHints, holdsKeys } from './bucket-reader.ts'
+import { hasPendingHints } from './bucket-reader.ts'
 import type { BucketEntry } from './buckets.ts'
 import { evictionWarning } from './evictions.ts'
 import { BrokenInput } from './input/item.ts'
 import { checkFitForPruning, checkPacking, type Contents, describe, verify, warnOfCaveats } from './restore/contents.ts'
 import { KeyFilter } from './restore/key-filter.ts'
+import { checkLaterRecords } from './restore/later-records.ts'
 import { load } from './restore/load.ts'
 import { checkOptions, type RestoreOptions, withPrefix } from './restore/options.ts'
 import { Pruner } from './restore/prune.ts'
@@ -44,7 +43,7 @@ export async function runRestore(file: string, options: RestoreOptions, env: Res
   const planned = await planTargets(run, sources)
   warnOfTargets(run, planned)
   try {
-    if (options.overwrite) await refuseLaterRecords(run, planned)
+    if (options.overwrite) await checkLaterRecords(run, planned)
     await (options.prune ? restoreAndPrune(run, planned) : restore(run, planned, null))
   } catch (error) {
     if (!(error instanceof BrokenInput)) throw error
@@ -74,31 +73,6 @@ function warnOfTargets({ contents, options, env }: Run, targets: readonly Target
     if (expectsKeys && keys === 0) env.warn(`${noKey} in ${quote(source.name)}`)
     if (!bucket.hasSiblings && values > keys)
       env.warn(`${quote(bucket.name)} keeps no siblings, so each key gets only its newest value`)
-  }
-}
-
-/**
- * Throws if a rollback would leave records of transactions that the backup lacks. A repeated call would return the
- * result of a transaction that was undone. Nor may the records be deleted unasked: they do not name their keys, and
- * without its record, a transaction that was not undone would run twice.
- */
-async function refuseLaterRecords(run: Run, targets: readonly Target[]): Promise<void> {
-  const { prefix = '', prune } = run.options
-  if (isRecordKey(prefix) || (prune && RECORD_PREFIX.startsWith(prefix))) return
-  const ofRecords = { ...run, filter: new KeyFilter({ prefix: RECORD_PREFIX }, new Set()) }
-  for (const target of targets) {
-    if (!target.bucket.isAtomic || target.isNew) continue
-    if (!(await holdsKeys(run.connection, target.bucket, RECORD_PREFIX))) continue
-    await using cleanUp = new AsyncDisposableStack()
-    const count = await new Pruner(ofRecords, [target], await openScratch(cleanUp), run.contents.records).plan()
-    if (count === 0) continue
-    const advice =
-      prefix === ''
-        ? `add --bucket ${shellWord(target.source.name)} --prune to roll back the whole bucket`
-        : `roll back the whole bucket, with --prune and without --prefix. Or first restore with --prefix '${RECORD_PREFIX}' --prune, after which all of them can run again, even those on other keys`
-    throw new CommandError(
-      `nothing was restored, because ${quote(target.bucket.name)} has records of ${counted(count, 'transaction')} that the backup lacks. If the restore undid one, a repeated call would report success and write nothing; ${advice}`,
-    )
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { createServer, type IncomingMessage } from 'node:http'
 import { PassThrough, Writable } from 'node:stream'
+import * as consumers from 'node:stream/consumers'
 import { expect } from 'vitest'
 import { PAGE_OF_LINES_TYPE } from '../../../src/support/export-record.ts'
 import { run } from '../../../src/tools/cli/program.ts'
@@ -147,6 +148,19 @@ export async function runCli(
   output.stderr.on('data', (chunk: Buffer) => (collected.stderr += chunk.toString()))
   const status = await run(argv, { env, stdin: input, ...output, ...(stdoutIsClosed && { stdout: closedPipe() }) })
   return { status, ...collected }
+}
+
+/** Runs a command on a terminal, and answers its question with yes once `meanwhile` has run. */
+export async function agreeAfter(meanwhile: () => unknown, argv: readonly string[]): Promise<Ran> {
+  const terminal = () => Object.assign(new PassThrough(), { isTTY: true, getColorDepth: () => 1 })
+  const io = { env: {}, stdin: terminal(), stdout: new PassThrough(), stderr: terminal() }
+  let stderr = ''
+  io.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()))
+  const running = run(argv, io)
+  await expect.poll(() => stderr).toContain('[y/N]')
+  await meanwhile()
+  io.stdin.end('y\n')
+  return { status: await running, stdout: await consumers.text(io.stdout.end()), stderr }
 }
 
 function closedPipe(): Writable {

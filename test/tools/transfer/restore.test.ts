@@ -3,7 +3,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
-import * as consumers from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { afterAll, afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { createHttpServer } from '../../../src/server/http/server.ts'
@@ -11,12 +10,12 @@ import { AccessControl } from '../../../src/server/service/access-control.ts'
 import { AuditLog } from '../../../src/server/service/audit-log.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
-import { run } from '../../../src/tools/cli/program.ts'
 import { openConnection } from '../../../src/tools/cli/transfers/transfer-command.ts'
 import { NO_PROGRESS } from '../../../src/tools/transfer/environment.ts'
 import { runRestore } from '../../../src/tools/transfer/restore.ts'
 import { configure, keyUrl, send, storedTexts } from '../../system/integration/stored-values.ts'
 import {
+  agreeAfter,
   fakeCluster,
   listing,
   problem,
@@ -75,17 +74,8 @@ function restore(flags: string, options?: RunOptions, at = url): Promise<Ran> {
   return runCli(['restore', file, '--url', at, '--bucket', bucket, ...consent, ...flags.split(' ')], options)
 }
 
-/** Prunes on a terminal, and agrees once `meanwhile` has run. */
-async function pruneAfter(meanwhile: () => unknown): Promise<Ran> {
-  const terminal = () => Object.assign(new PassThrough(), { isTTY: true, getColorDepth: () => 1 })
-  const io = { env: {}, stdin: terminal(), stdout: new PassThrough(), stderr: terminal() }
-  let stderr = ''
-  io.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()))
-  const running = run(['restore', file, '--url', url, '--bucket', bucket, '--json', '-q', ...PRUNE.split(' ')], io)
-  await expect.poll(() => stderr).toContain('[y/N]')
-  await meanwhile()
-  io.stdin.end('y\n')
-  return { status: await running, stdout: await consumers.text(io.stdout.end()), stderr }
+function pruneAfter(meanwhile: () => unknown): Promise<Ran> {
+  return agreeAfter(meanwhile, ['restore', file, '--url', url, '--bucket', bucket, '--json', '-q', ...PRUNE.split(' ')])
 }
 
 test.each([

@@ -5,7 +5,7 @@
 // sends another request. A node refuses that without telling whether the first one committed, and keeps no result.
 
 import { deserialize, serialize } from 'node:v8'
-import { RECORD_PREFIX } from '../../../support/prefix-scope.ts'
+import { commonPrefixOf, RECORD_PREFIX } from '../../../support/prefix-scope.ts'
 import { invalid, shown, shownKey, tokenOf } from '../arguments.ts'
 import { DecodeError, messageOf } from '../errors/errors.ts'
 import { isRecord, type Operation, type StoredSibling } from '../operations.ts'
@@ -25,11 +25,12 @@ export function recordKeyOf(idempotencyKey: unknown): string {
 
 /**
  * Builds the write that stores a transaction's result. The record is JSON, so that other readers of the bucket can
- * decode it.
+ * decode it. It has the common prefix of the written keys, which tells a restore whether it undoes all of them.
  */
-export function recordPut(bucket: string, key: string, result: unknown): Operation {
+export function recordPut(bucket: string, key: string, result: unknown, writes: readonly Operation[]): Operation {
+  const prefix = commonPrefixOf(writes.map((write) => write.key))
   try {
-    const bytes = Buffer.from(JSON.stringify({ result: serialize(result).toString('base64') }))
+    const bytes = Buffer.from(JSON.stringify({ result: serialize(result).toString('base64'), prefix }))
     return { op: 'put', bucket, key, ttlMs: RECORD_TTL_MS, content: { bytes, contentType: 'application/json' } }
   } catch (error) {
     const what = `the result of a transaction with an idempotencyKey is stored, but ${shown(result)} cannot be`

@@ -77,7 +77,7 @@ export async function runFunction<T, R>(
   const [outcome] = await Promise.allSettled([run.perform(body)])
   const { reads, writes } = await run.end(outcome.status === 'fulfilled')
   if (recordKey !== null && outcome.status === 'fulfilled' && writes.length > 0)
-    writes.push(beforeWrite(() => recordPut(bucket.name, recordKey, outcome.value)))
+    writes.push(beforeWrite(() => recordPut(bucket.name, recordKey, outcome.value, writes)))
   return { outcome, reads, writes, isRecorded: false, ownMs: clock.now() - startedAt - run.readingMs }
 }
 

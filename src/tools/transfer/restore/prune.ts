@@ -6,16 +6,19 @@
 // restore would have overwritten, if its value in the backup expires before that write.
 //
 // Invariant: a key is deleted only if it is on the list, and only after all writes have succeeded. Outside caches,
-// the delete carries the ETag, so a value that a client has written since stays, even if the delete is retried.
+// the delete carries the ETag, so a value that a client has written since stays, even if the delete is retried. The
+// record of a transaction is deleted last, and only if no key that the transaction may have written has stayed.
 
 import type { Failure } from '../../../clients/client/operations.ts'
+import { commonPrefixOf, isRecordKey } from '../../../support/prefix-scope.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, quote } from '../../command/text.ts'
-import { fractionAt, headersOf, listPages, type ReaderOptions, readResults } from '../bucket-reader.ts'
+import { fractionAt, headersOf, listPages, readResults } from '../bucket-reader.ts'
 import type { Bucket } from '../buckets.ts'
 import type { Progress } from '../environment.ts'
 import { type Deletion, isAbsent, KeyStore, readInGroups } from '../key-store.ts'
 import { wantedValues } from '../write-plan.ts'
+import { writtenPrefixOf } from './key-filter.ts'
 import type { Report } from './report.ts'
 import type { Run } from './run.ts'
 import { type Scratch, ScratchList, ScratchSet } from './scratch.ts'
@@ -25,8 +28,10 @@ import type { Target } from './settings.ts'
 const BATCH_KEYS_MAX = 500
 
 /** A key that the cluster has and the backup lacks. */
-interface Surplus extends Deletion {
+export interface Surplus extends Deletion {
   readonly bucket: string
+  /** See `writtenPrefixOf`. */
+  readonly written?: string | undefined
 }
 
 export class Pruner {
@@ -36,6 +41,8 @@ export class Pruner {
   readonly #saved: ScratchSet
   readonly #surplus: ScratchList<Surplus>
   readonly #justExpired: Surplus[] = []
+  /** By bucket, the common prefix of the keys that stay because they have changed since the plan. */
+  readonly #spared = new Map<string, string>()
   #count = 0
 
   /** At most `keysMax` of the backup's keys may pass the run's filter. */
@@ -52,9 +59,14 @@ export class Pruner {
     using progress = await env.startProgress()
     await this.#readBackup(progress)
     for (const target of this.#targets)
-      for (const prefix of filter.scopeOf(target.source.name).listings)
+      for (const prefix of filter.listingsOf(target.source.name, target.bucket.isAtomic))
         await this.#findSurplus(target, prefix, progress)
     return this.#count
+  }
+
+  /** The keys on the list. */
+  *listed(): Generator<Surplus, void> {
+    for (const batch of this.#surplus.batches(BATCH_KEYS_MAX)) yield* batch
   }
 
   async #readBackup(progress: Progress): Promise<void> {
@@ -70,7 +82,9 @@ export class Pruner {
   async #findSurplus(target: Target, prefix: string, progress: Progress): Promise<void> {
     const { connection, filter } = this.#run
     const { name: bucket, readLevels: levels, settings } = target.bucket
-    const scope = filter.scopeOf(target.source.name)
+    // Only its value tells whether a record is chosen.
+    const mayBeChosen = (key: string): boolean =>
+      (target.bucket.isAtomic && isRecordKey(key)) || filter.chooses(target.source.name, key)
     // Any replica of a cache may answer a read alone, with a key that the others have evicted. So all replicas are
     // listed, and the deletes have no condition, because a condition would fail on the replicas that have evicted the
     // key.
@@ -83,9 +97,9 @@ export class Pruner {
           `cannot list all keys of ${quote(bucket)}, because replicas are down or resyncing; nothing was restored; run it again when they are back`,
           EXIT.quorumNotMet,
         )
-      const keys = page.keys.filter((key) => scope.includes(key) && !this.#saved.has(idOf(bucket, key)))
+      const keys = page.keys.filter((key) => mayBeChosen(key) && !this.#saved.has(idOf(bucket, key)))
       if (isCache) for (const key of keys) this.#add({ bucket, key })
-      else await this.#addWithEtags(keys, { bucket, levels })
+      else await this.#addWithEtags(target, keys)
       compared += page.keys.length
       if (page.keys[0] !== undefined) fraction = fractionAt(bucket, page.keys[0])
       progress.update(fraction, `${bucket}: ${counted(compared, 'key')} compared with the backup`)
@@ -93,13 +107,17 @@ export class Pruner {
   }
 
   /**
-   * Reads the keys, and adds those that exist to the list. A key whose value is lost has no ETag, and is deleted
-   * without a condition.
+   * Reads the keys, and adds the chosen ones that exist to the list. A key whose value is lost has no ETag, and is
+   * deleted without a condition.
    */
-  async #addWithEtags(keys: readonly string[], from: Pick<ReaderOptions, 'bucket' | 'levels'>): Promise<void> {
-    for await (const group of readResults(this.#run.connection, keys, from)) {
-      for (const [key, read] of group)
-        if (!isAbsent(read)) this.#add({ bucket: from.bucket, key, etag: read.ok ? read.etag : undefined })
+  async #addWithEtags({ source, bucket }: Target, keys: readonly string[]): Promise<void> {
+    const { connection, filter } = this.#run
+    for await (const group of readResults(connection, keys, { bucket: bucket.name, levels: bucket.readLevels })) {
+      for (const [key, read] of group) {
+        const written = read.ok ? writtenPrefixOf(key, read.values) : undefined
+        if (isAbsent(read) || !filter.chooses(source.name, key, written)) continue
+        this.#add({ bucket: bucket.name, key, etag: read.ok ? read.etag : undefined, written })
+      }
     }
   }
 
@@ -120,22 +138,29 @@ export class Pruner {
   async listExpired(keysMin: number = BATCH_KEYS_MAX): Promise<void> {
     while (this.#justExpired.length >= keysMin) {
       const byBucket = Map.groupBy(this.#justExpired.splice(0, BATCH_KEYS_MAX), ({ bucket }) => bucket)
-      for (const { bucket } of this.#targets) {
-        const keys = byBucket.get(bucket.name)?.map(({ key }) => key) ?? []
-        await this.#addWithEtags(keys, { bucket: bucket.name, levels: bucket.readLevels })
-      }
+      for (const target of this.#targets)
+        await this.#addWithEtags(target, byBucket.get(target.bucket.name)?.map(({ key }) => key) ?? [])
     }
   }
 
   /** Deletes the keys on the list, and stops after the first batch with a failure. */
   async prune(targets: readonly Target[], report: Report): Promise<void> {
-    const { options, env } = this.#run
     await this.listExpired(1)
+    await this.#deleteAll(targets, report, ({ key }) => !isRecordKey(key))
+    await this.#deleteAll(targets, report, ({ bucket, key, written = '' }) => {
+      const spared = this.#spared.get(bucket)
+      const mayHaveStayed = spared !== undefined && (spared.startsWith(written) || written.startsWith(spared))
+      return isRecordKey(key) && !mayHaveStayed
+    })
+  }
+
+  async #deleteAll(targets: readonly Target[], report: Report, isDue: (surplus: Surplus) => boolean): Promise<void> {
+    const { options, env } = this.#run
     const batchKeys = Math.min(options.concurrency, BATCH_KEYS_MAX)
     using progress = await env.startProgress()
     for (const batch of this.#surplus.batches(batchKeys)) {
       if (report.tally.failed > 0) return
-      const byBucket = Map.groupBy(batch, ({ bucket }) => bucket)
+      const byBucket = Map.groupBy(batch.filter(isDue), ({ bucket }) => bucket)
       for (const { bucket } of targets) {
         const deletions = byBucket.get(bucket.name) ?? []
         if (options.dryRun) for (const { key } of deletions) report.addDeleted(bucket.name, key)
@@ -144,6 +169,11 @@ export class Pruner {
       if (!options.dryRun)
         progress.update(report.deleted / this.#count, `${report.deleted} of ${counted(this.#count, 'key')} deleted`)
     }
+  }
+
+  #spare(bucket: string, key: string, report: Report): void {
+    report.addSpared(bucket, key)
+    if (!isRecordKey(key)) this.#spared.set(bucket, commonPrefixOf([key, this.#spared.get(bucket) ?? key]))
   }
 
   async #delete({ name, readLevels }: Bucket, deletions: readonly Deletion[], report: Report): Promise<void> {
@@ -173,7 +203,7 @@ export class Pruner {
         for (const [key, read] of group) {
           if (isAbsent(read)) {
             if (inDoubt.has(key)) report.addDeleted(name, key)
-          } else if (read.ok) report.addSpared(name, key)
+          } else if (read.ok) this.#spare(name, key, report)
           else fail(key, read)
         }
       }
