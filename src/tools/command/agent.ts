@@ -6,7 +6,7 @@ import type { PeerCertificate } from 'node:tls'
 import { setFlagsFromString } from 'node:v8'
 import { Agent, buildConnector, type Dispatcher, Pool, ProxyAgent } from 'undici'
 import { checkNames } from '../../clients/client/transport/certificate-names.ts'
-import { messageOf } from '../../clients/client/errors/errors.ts'
+import { messageOf } from '../../clients/client/errors/message-of.ts'
 import { hostOf } from '../../clients/client/transport/http.ts'
 import { NOT_TLS, UNTRUSTED } from '../../clients/client/errors/tls-failures.ts'
 import {

@@ -86,7 +86,7 @@ test.for([
 ] as const)('a record of writes to %j names only %j', async ([keys, prefix]) => {
   const bucket = await db.atomic<unknown>(`prefixes-${buckets++}`)
   await bucket.transaction((tx) => keys.forEach((key) => tx.set(key, 1)), { idempotencyKey: 'one' })
-  expect(await bucket.get('~quorate/transactions/one')).toEqual({ result: expect.any(String), prefix })
+  expect(await bucket.get('~quorate/transactions/one')).toEqual({ result: saying(/^[\w+/=]+$/), prefix })
 })
 
 test('if a record does not name its writes, a prefix can be rolled back after the records', async () => {

@@ -74,10 +74,7 @@ export interface Client extends AsyncDisposable {
   /** Opens a `counter` bucket. It creates the bucket if necessary. */
   counters(name: string, options?: DataTypeOptions<number>): Promise<CounterBucket>
   /** Opens a `set` bucket. It creates the bucket if necessary. */
-  sets<Element extends string = string>(
-    name: string,
-    options?: DataTypeOptions<Element[]>,
-  ): Promise<SetBucket<Element>>
+  sets<Element extends string = string>(name: string, options?: DataTypeOptions<Element[]>): Promise<SetBucket<Element>>
   /** Opens a `map` bucket. It creates the bucket if necessary. */
   maps<T extends object = Record<string, unknown>>(name: string, options?: DataTypeOptions<T>): Promise<MapBucket<T>>
   /** Returns a handle with the calls of all modes, without contacting the cluster. A bucket that was never created has the default settings. */

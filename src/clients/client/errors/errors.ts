@@ -1,7 +1,5 @@
 // The errors that the client throws. The class says what the caller can do about it, and `code` names the exact cause.
 
-import { inspect } from 'node:util'
-import { isNativeError } from 'node:util/types'
 import type { ErrorCode, KnownErrorCode } from './error-codes.ts'
 
 /** What became of a write that failed. One with an `unknown` outcome may still take effect later. */
@@ -155,11 +153,4 @@ export function errorClassOf(status: number): typeof QuorateError {
   if (status === 503) return UnavailableError
   if (status === 507) return StorageFullError
   return status >= 400 && status < 500 ? InvalidRequestError : QuorateError
-}
-
-export function messageOf(error: unknown): string {
-  // Under Jest, Node's own errors are not instances of the global `Error`.
-  if (!(error instanceof Error) && !isNativeError(error)) return typeof error === 'string' ? error : inspect(error)
-  const causes = error.message === '' && 'errors' in error ? error.errors : null
-  return Array.isArray(causes) ? causes.map(messageOf).join(', ') : error.message
 }

@@ -7,7 +7,8 @@
 import { deserialize, serialize } from 'node:v8'
 import { commonPrefixOf, RECORD_PREFIX } from '../../../support/prefix-scope.ts'
 import { invalid, shown, shownKey, tokenOf } from '../arguments.ts'
-import { DecodeError, messageOf } from '../errors/errors.ts'
+import { DecodeError } from '../errors/errors.ts'
+import { messageOf } from '../errors/message-of.ts'
 import { isRecord, type Operation, type StoredSibling } from '../operations.ts'
 
 /** The least key that sorts after all records. */

@@ -2,7 +2,7 @@
 // callers see the same on both transports. An error that the dispatcher itself causes gets a message with advice, and
 // is not retried.
 
-import { messageOf } from '../errors/errors.ts'
+import { messageOf } from '../errors/message-of.ts'
 import { type Failure, PROXY_WANTS_CREDENTIALS } from '../operations.ts'
 import { CUT_OFF, errorOf } from './transport.ts'
 

@@ -3,7 +3,7 @@
 //
 // Invariant: a failure is `not-applied` only if no byte of the request has left, and none will.
 
-import { messageOf } from '../errors/errors.ts'
+import { messageOf } from '../errors/message-of.ts'
 import type { HttpRequest, HttpResponse } from './http.ts'
 import type { Failure } from '../operations.ts'
 import { clearTimeout, clock, setTimeout } from '../time.ts'

@@ -3,7 +3,7 @@
 import { invalid, isIterable, shown } from '../arguments.ts'
 import { encodeJson } from './codecs.ts'
 import { isPropertyName } from './losses.ts'
-import { messageOf } from '../errors/errors.ts'
+import { messageOf } from '../errors/message-of.ts'
 import { type Content, isRecord, type StoredSibling } from '../operations.ts'
 
 const DATA_TYPE = /^application\/json; quorate-type=(counter|set|map)$/

@@ -3,7 +3,7 @@
 import { convertProcessSignalToExitCode } from 'node:util'
 import { type Command, InvalidArgumentError } from 'commander'
 import { lockTtlWarning } from '../../../clients/client/arguments.ts'
-import { messageOf } from '../../../clients/client/errors/errors.ts'
+import { messageOf } from '../../../clients/client/errors/message-of.ts'
 import { InvalidRequestError, type Lock, QuorateError } from '../../../clients/client/index.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { escapeText } from '../../command/text.ts'
