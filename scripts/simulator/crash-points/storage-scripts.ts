@@ -23,9 +23,9 @@ const GROWING = 40
 
 export const STORAGE_SCRIPTS: readonly StorageScript[] = [
   { name: 'records', limits: { segmentBytesMax: 20 << 10, checkpointBytesMin: 32 << 10 }, run: records },
-  { name: 'busy', limits: { segmentBytesMax: 96 << 10, checkpointBytesMin: 64 << 10 }, run: busy },
+  { name: 'busy', limits: { segmentBytesMax: 96 << 10, checkpointBytesMin: 32 << 10 }, run: busy },
   { name: 'hints', limits: { segmentBytesMax: 8 << 10, checkpointBytesMin: 12 << 10 }, run: hints },
-  { name: 'large', limits: { segmentBytesMax: 600 << 10, checkpointBytesMin: 900 << 10 }, run: large },
+  { name: 'large', limits: { segmentBytesMax: 600 << 10, checkpointBytesMin: 225 << 10 }, run: large },
   { name: 'records-tiny-files', limits: { segmentBytesMax: 5 << 10, checkpointBytesMin: 8 << 10 }, run: records },
   { name: 'hints-tiny-files', limits: { segmentBytesMax: 2 << 10, checkpointBytesMin: 3000 }, run: hints },
   VALUE_SCRIPT,
