@@ -10,7 +10,7 @@
 // record of a transaction is deleted last, and only if no key that the transaction may have written has stayed.
 
 import type { Failure } from '../../../clients/client/operations.ts'
-import { commonPrefixOf, isRecordKey } from '../../../support/prefix-scope.ts'
+import { isRecordKey } from '../../../support/prefix-scope.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, quote } from '../../command/text.ts'
 import { fractionAt, headersOf, listPages, readResults } from '../bucket-reader.ts'
@@ -19,6 +19,7 @@ import type { Progress } from '../environment.ts'
 import { type Deletion, isAbsent, KeyStore, readInGroups } from '../key-store.ts'
 import { wantedValues } from '../write-plan.ts'
 import { writtenPrefixOf } from './key-filter.ts'
+import { LeftKeys } from './left-keys.ts'
 import type { Report } from './report.ts'
 import type { Run } from './run.ts'
 import { type Scratch, ScratchList, ScratchSet } from './scratch.ts'
@@ -41,8 +42,8 @@ export class Pruner {
   readonly #saved: ScratchSet
   readonly #surplus: ScratchList<Surplus>
   readonly #justExpired: Surplus[] = []
-  /** By bucket, the common prefix of the keys that stay because they have changed since the plan. */
-  readonly #spared = new Map<string, string>()
+  /** By bucket, the keys that stay because they have changed since the plan. */
+  readonly #spared = new Map<string, LeftKeys>()
   #count = 0
 
   /** At most `keysMax` of the backup's keys may pass the run's filter. */
@@ -147,11 +148,14 @@ export class Pruner {
   async prune(targets: readonly Target[], report: Report): Promise<void> {
     await this.listExpired(1)
     await this.#deleteAll(targets, report, ({ key }) => !isRecordKey(key))
+    let kept = 0
     await this.#deleteAll(targets, report, ({ bucket, key, written = '' }) => {
-      const spared = this.#spared.get(bucket)
-      const mayHaveStayed = spared !== undefined && (spared.startsWith(written) || written.startsWith(spared))
-      return isRecordKey(key) && !mayHaveStayed
+      const stays = isRecordKey(key) && this.#spared.get(bucket)?.mayHave(written) === true
+      if (stays) kept++
+      return isRecordKey(key) && !stays
     })
+    if (kept > 0)
+      this.#run.env.warn(`${counted(kept, 'transaction')} may have written keys that stay, and so will not run again`)
   }
 
   async #deleteAll(targets: readonly Target[], report: Report, isDue: (surplus: Surplus) => boolean): Promise<void> {
@@ -173,7 +177,7 @@ export class Pruner {
 
   #spare(bucket: string, key: string, report: Report): void {
     report.addSpared(bucket, key)
-    if (!isRecordKey(key)) this.#spared.set(bucket, commonPrefixOf([key, this.#spared.get(bucket) ?? key]))
+    this.#spared.getOrInsertComputed(bucket, () => new LeftKeys()).add(key)
   }
 
   async #delete({ name, readLevels }: Bucket, deletions: readonly Deletion[], report: Report): Promise<void> {
