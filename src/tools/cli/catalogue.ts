@@ -65,6 +65,9 @@ const GROUPS: Readonly<Record<string, readonly Omit<CatalogueEntry, 'group'>[]>>
     { name: 'export', summary: 'write a bucket as JSON Lines', load: () => import('./commands/export.ts') },
     { name: 'backup', summary: 'save all buckets and their settings', load: () => import('./commands/backup.ts') },
     { name: 'restore', summary: 'check a backup and load it', load: () => import('./commands/restore.ts') },
+    { name: 'archive', summary: 'keep a backup of every minute', load: () => import('./commands/archive.ts') },
+    { name: 'history', summary: 'show what changed in an archive', load: () => import('./commands/history.ts') },
+    { name: 'undo', summary: 'put back what changed in a stretch of time', load: () => import('./commands/undo.ts') },
     {
       name: 'mirror',
       summary: 'copy a live bucket to another cluster or bucket',
@@ -116,6 +119,7 @@ const READING = [
   'hints',
   'hot-keys',
   'callers',
+  'history',
   'plan-capacity',
   'simulate',
   'config',

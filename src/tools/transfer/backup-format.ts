@@ -34,6 +34,8 @@ export interface BaseReference {
   readonly file: string
   readonly startedAt: string
   readonly sha256: string
+  /** The base is a point of an archive, which may have several files. */
+  readonly isPoint?: true
 }
 
 /** Makes the text of a full backup from that of a differential one. */
@@ -378,5 +380,6 @@ function referenceIn(value: unknown): BaseReference {
   const fields = jsonObject(value)
   const sha256 = textAt(fields, 'sha256')
   if (sha256 === null) throw new BrokenInput('it has the format of a differential backup, but names no base')
-  return { file: textAt(fields, 'file') ?? '', startedAt: textAt(fields, 'startedAt') ?? '', sha256 }
+  const reference = { file: textAt(fields, 'file') ?? '', startedAt: textAt(fields, 'startedAt') ?? '', sha256 }
+  return flagAt(fields, 'isPoint') ? { ...reference, isPoint: true } : reference
 }

@@ -106,7 +106,7 @@ class Job {
 }
 
 /** The allowed error of an expiry that was sent as a TTL, and the allowed skew between a node's clock and this one. */
-const TTL_TOLERANCE_MS = 5_000
+export const TTL_TOLERANCE_MS: number = 5_000
 
 export class BucketWriter {
   readonly #connection: Connection

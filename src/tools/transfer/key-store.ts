@@ -1,9 +1,9 @@
 // Reads and writes many keys of one bucket, within one attempt. The client's `sendBatch` carries the operations, and
 // its `sendSingle` those that a batch cannot carry.
 
-import { sendBatch } from '../../clients/client/requests/batch-request.ts'
+import { fieldsOf, packedRequest, sendBatch } from '../../clients/client/requests/batch-request.ts'
 import type { Channel } from '../../clients/client/requests/channel.ts'
-import { encodeHeader } from '../../clients/client/transport/http.ts'
+import { encodeHeader, failureOfResponse } from '../../clients/client/transport/http.ts'
 import type { Failure, Operation, Result, StoredSibling, Success } from '../../clients/client/operations.ts'
 import { BATCH_BYTES_MAX, estimatedBytes } from '../../clients/client/requests/forms.ts'
 import { sendSingle, siblingsIn } from '../../clients/client/requests/single-request.ts'
@@ -146,16 +146,29 @@ export class KeyStore {
 
   /** Deletes at most 1000 keys. A deletion with an ETag cannot remove a newer value, even if it arrives late. */
   async delete(deletions: readonly Deletion[]): Promise<Result[]> {
-    const ops = deletions.map(({ key, etag }): Operation => ({
-      op: 'delete',
-      bucket: this.#bucket,
-      key,
-      ifMatch: etag,
-    }))
+    const ops = deletions.map((deletion) => this.#deleteOf(deletion))
     const answers = await this.#batch(ops)
     const results: Result[] = []
     for (const [at, op] of ops.entries()) results.push(answers[at] ?? (await this.#single(op)))
     return results
+  }
+
+  /** Writes and deletes in one transaction. Returns null if it has committed. */
+  async transact(puts: readonly Put[], deletions: readonly Deletion[]): Promise<Failure | null> {
+    const channel = this.#channel()
+    const operations = [...puts.map((put) => this.#operationOf(put)), ...deletions.map((one) => this.#deleteOf(one))]
+    const ops = operations.map((operation) => {
+      const { bucket: _bucket, ...fields } = fieldsOf(operation, channel)
+      return fields
+    })
+    const path = `/v1/transactions/${encodeURIComponent(this.#bucket)}`
+    const response = await channel.send(packedRequest(channel, path, ops, Infinity, Infinity), Infinity)
+    if (response.ok && response.status === 200) return null
+    return channel.explain(response.ok ? failureOfResponse(response) : response) as Failure
+  }
+
+  #deleteOf({ key, etag }: Deletion): Operation {
+    return { op: 'delete', bucket: this.#bucket, key, ifMatch: etag }
   }
 
   #operationOf({ key, value, ttl, idempotencyKey, context, onlyIfAbsent, ifMatch, change }: Put): Operation {

@@ -1,9 +1,11 @@
 // Runs `quorate restore`. It checks the whole file, plans without changing anything, and only then configures buckets,
 // writes keys and prunes, in that order. All passes over the file use one descriptor. The steps are in `restore/`.
 
-import { CommandError, EXIT } from '../command/exit-status.ts'
+import { stat } from 'node:fs/promises'
+import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
 import { hintsWarning } from '../command/hints-warning.ts'
 import { escapeText, quote } from '../command/text.ts'
+import { openPoint } from './archive/point-at.ts'
 import { BackupFile } from './backup-format.ts'
 import { hasPendingHints } from './bucket-reader.ts'
 import type { BucketEntry } from './buckets.ts'
@@ -13,7 +15,7 @@ import { checkFitForPruning, checkPacking, type Contents, describe, verify, warn
 import { KeyFilter } from './restore/key-filter.ts'
 import { checkLaterRecords } from './restore/later-records.ts'
 import { load } from './restore/load.ts'
-import { checkOptions, type RestoreOptions, withPrefix } from './restore/options.ts'
+import { checkOptions, type Request, type RestoreOptions, withPrefix } from './restore/options.ts'
 import { Pruner } from './restore/prune.ts'
 import { questionOf } from './restore/question.ts'
 import { Report } from './restore/report.ts'
@@ -27,9 +29,8 @@ import { openBackup } from './source.ts'
 export async function runRestore(file: string, options: RestoreOptions, env: RestoreEnvironment): Promise<void> {
   checkOptions(options)
   const request = { file, options, env }
-  await using baseHandle = await openBase(request)
-  await using handle = await openBackup(file, env)
-  const backup = await withBase(new BackupFile(handle, (await handle.stat()).size), baseHandle, request)
+  await using files = new AsyncDisposableStack()
+  const backup = await openSource(request, files)
   const filter = await KeyFilter.of(options, env)
   const contents = await verify(backup, filter, request)
   if (options.prune) checkFitForPruning(contents, env)
@@ -49,6 +50,19 @@ export async function runRestore(file: string, options: RestoreOptions, env: Res
     if (!(error instanceof BrokenInput)) throw error
     throw new CommandError(`restore incomplete, because the backup has changed: ${escapeText(error.message)}`)
   }
+}
+
+/** Opens a backup with its base, or a point of an archive. */
+async function openSource(request: Request, files: AsyncDisposableStack): Promise<BackupFile> {
+  const { file, options, env } = request
+  if (file !== '-' && (await stat(file).catch(() => null))?.isDirectory()) {
+    if (options.base !== undefined) throw new UsageError(`${quote(file)} is an archive; leave out --base`)
+    return await openPoint(request, files)
+  }
+  if (options.at !== undefined) throw new UsageError('--at needs the directory of an archive')
+  const baseHandle = files.use(await openBase(request))
+  const handle = files.use(await openBackup(file, env))
+  return await withBase(new BackupFile(handle, (await handle.stat()).size), baseHandle, request)
 }
 
 /**

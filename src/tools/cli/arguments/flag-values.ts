@@ -4,6 +4,7 @@
 import { InvalidArgumentError } from 'commander'
 import { isHeaderText } from '../../command/header-text.ts'
 import { parseDuration, unquote } from '../../../support/config/units.ts'
+import { durationMsOf } from '../../../support/duration.ts'
 import type { Level } from '../../../core/membership/bucket-settings.ts'
 
 const TIMEOUT_MS_MAX = 60_000
@@ -59,6 +60,20 @@ export function secondsUpTo(max: number): (text: string) => number {
     const ms = parseDuration(text, 1000)
     if (ms !== null && ms <= max * 1000) return ms / 1000
     throw new InvalidArgumentError(`Expected a duration from 0 to ${max}s, such as 30s or 5m; a number is seconds.`)
+  }
+}
+
+export const TIME_HELP = 'A time is RFC 3339 with a zone, such as 2027-01-08T14:30:00Z, or an age, such as 15m.'
+
+/** Returns milliseconds since 1970. */
+export function time(given: string): number {
+  const text = unquote(given)
+  const ageMs = durationMsOf(text)
+  if (ageMs !== null && ageMs <= Date.now()) return Date.now() - Math.round(ageMs)
+  try {
+    return Temporal.Instant.from(text).epochMilliseconds
+  } catch {
+    throw new InvalidArgumentError(TIME_HELP)
   }
 }
 

@@ -2,8 +2,9 @@
 
 import type { Command } from 'commander'
 import type { CommandIo } from '../terminal/command-io.ts'
-import { integer, secondsUpTo, shard, SHARD_HELP } from '../arguments/flag-values.ts'
+import { secondsUpTo, shard, SHARD_HELP } from '../arguments/flag-values.ts'
 import { addNodeFlags } from '../connection/node-command.ts'
+import { addMetricsFlags } from '../transfers/metrics-flags.ts'
 
 const HELP_AFTER = `
 --url, --token, --tls-ca, --tls-name and their variables apply only to a copy within one cluster.
@@ -28,13 +29,11 @@ export function register(command: Command, io: CommandIo): void {
     .option('--from-start', 'compare all keys again, even with a stored cursor')
     .option('--new-source <cluster-id>', 'confirm that this source may change what was mirrored from another cluster')
     .option('--cursor-bucket <bucket>', 'the bucket of the target that holds the cursor', 'quorate-mirror')
-    .option('--metrics-port <port>', 'serve Prometheus metrics at /metrics on this port', integer(0, 65_535))
-    .option('--metrics-host <host>', 'the address that serves the metrics', '127.0.0.1')
-    .option(
-      '--retry-for <duration>',
-      'how long to retry a request; a number is seconds (default: no limit, or 30s with --once)',
-      secondsUpTo(86_400),
-    )
+  addMetricsFlags(command).option(
+    '--retry-for <duration>',
+    'how long to retry a request; a number is seconds (default: no limit, or 30s with --once)',
+    secondsUpTo(86_400),
+  )
   for (const side of ['from', 'to']) {
     const variable = `QUORATE_${side.toUpperCase()}`
     command

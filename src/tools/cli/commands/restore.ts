@@ -3,13 +3,14 @@
 import type { Command } from 'commander'
 import type { CommandIo } from '../terminal/command-io.ts'
 import { askerOf } from '../terminal/confirm.ts'
-import { collect } from '../arguments/flag-values.ts'
+import { collect, time, TIME_HELP } from '../arguments/flag-values.ts'
 import { addNodeFlags } from '../connection/node-command.ts'
 import { addWriteFlags, environmentOf } from '../transfers/transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
-    .argument('<file>', 'a file from "quorate backup"; "-" reads standard input')
+    .argument('<file>', 'a file from "quorate backup", or a directory from "quorate archive"; "-" reads standard input')
+    .option('--at <time>', 'take the last point of the archive that ended before this (default: the newest)', time)
     .option('--base <file>', 'the full backup that a differential backup needs; the two are restored as one')
     .option(
       '--verify',
@@ -27,6 +28,7 @@ export function register(command: Command, io: CommandIo): void {
     .addHelpText(
       'after',
       `
+${TIME_HELP}
 With --prefix or --into, a bucket that exists keeps its settings.
 To resume an interrupted restore, run it again: stored keys are not written twice.`,
     )

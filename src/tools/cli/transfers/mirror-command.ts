@@ -1,12 +1,9 @@
 // Runs `quorate mirror`: connects to both clusters, runs the mirror's loop until a signal, and reports on it.
 
 import { convertProcessSignalToExitCode } from 'node:util'
-import { once } from 'node:events'
-import { createServer } from 'node:http'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { hintsWarning } from '../../command/hints-warning.ts'
 import { counted, quote } from '../../command/text.ts'
-import { explainingListen, joinAddress } from '../../../server/io/listen-address.ts'
 import { MIRROR_BUCKET } from '../../../server/service/new-buckets.ts'
 import { MetricSet } from '../../../support/telemetry/metric-set.ts'
 import type { MirrorLoop } from '../../transfer/mirror-loop.ts'
@@ -16,13 +13,13 @@ import { Stopwatch } from '../../transfer/summary.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../terminal/command-io.ts'
 import { formatAge } from '../terminal/display.ts'
 import { onSignals } from '../processes/guarded-command.ts'
+import type { MetricsFlags } from './metrics-flags.ts'
+import { serveMetrics } from './metrics-server.ts'
 import { checkSides, openSide, type SideFlags } from './mirror-sides.ts'
 import { startProgress } from '../terminal/progress.ts'
 
-interface MirrorFlags extends SideFlags {
+interface MirrorFlags extends SideFlags, MetricsFlags {
   readonly quiet?: boolean
-  readonly metricsHost: string
-  readonly metricsPort?: number
 }
 
 const HOW_TO_SWITCH =
@@ -152,20 +149,4 @@ function metricsOf(loop: MirrorLoop): Promise<string> {
   set.counter('quorate_mirror_retries_total', 'Requests and keys that were sent again.', by('side', retries))
   set.counter('quorate_mirror_full_copies_total', 'Starts without a usable cursor.', [[labels, loop.fullCopies]])
   return set.text()
-}
-
-/** Returns a function that stops serving. */
-async function serveMetrics(flags: MirrorFlags, io: CommandIo, text: () => Promise<string>): Promise<() => void> {
-  const { metricsHost: host, metricsPort: port = 0 } = flags
-  const server = createServer((request, response) => {
-    if (request.url?.split('?')[0] !== '/metrics') return void response.writeHead(404).end()
-    void text().then((body) => response.writeHead(200, { 'content-type': 'text/plain; version=0.0.4' }).end(body))
-  })
-  const address = { host, port, hostFlag: '--metrics-host', portFlag: '--metrics-port' }
-  await explainingListen(address, once(server.listen({ host, port }), 'listening')).catch((error: Error) => {
-    throw new UsageError(error.message)
-  })
-  const bound = server.address()
-  if (typeof bound === 'object' && bound) printStatus(io, `metrics at http://${joinAddress(host, bound.port)}/metrics`)
-  return () => server.close().closeAllConnections()
 }

@@ -53,7 +53,7 @@ export function environmentOf(command: Command, io: CommandIo): Environment {
   }
 }
 
-function addTransferFlags(command: Command): Command {
+export function addTransferFlags(command: Command): Command {
   return command
     .option(
       '--retry-for <duration>',

@@ -29,6 +29,11 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
   const write = async (lines: string | Buffer): Promise<void> => {
     if (lines.length > 0) await output.write(await layout.encode(lines))
   }
+  const known = await layout.knownLines?.(bucket, position, run.connection)
+  if (typeof known === 'string') {
+    await write(layout.bucketLine(bucket) + known)
+    return await endPage(run, position, null)
+  }
   const sink = await layout.openSink(write, position, run.connection)
   // The bucket's line is written only once the first page has arrived. Otherwise a pipe that loses its snapshot before
   // that page would get the line twice.

@@ -28,11 +28,13 @@ export interface Layout {
   head(connection: Connection, buckets: readonly BucketEntry[], position: Position): Promise<Buffer | null>
   /** What precedes the records of a bucket. */
   bucketLine(name: string): string
+  /** What the file has of a bucket, if that is known without a listing. Otherwise null. */
+  knownLines?(bucket: string, position: Position, connection: Connection): Promise<string | null>
   /** Opens the sink for the records of the bucket at `position`, from its cursor on. */
   openSink(write: WriteLines, position: Position, connection: Connection): Promise<RecordSink>
   encode(lines: string | Buffer): Promise<Buffer>
-  /** Writes what follows the last bucket. */
-  end(output: Output, position: Position): Promise<void>
+  /** Writes what follows the last bucket. Returns the SHA-256 of all bytes but a backup's trailer. */
+  end(output: Output, position: Position): Promise<string>
 }
 
 export function exportLayout(bucket: string, prefix: string, isCompressed: boolean): Layout {
@@ -55,6 +57,7 @@ export function exportLayout(bucket: string, prefix: string, isCompressed: boole
     async end(output) {
       // An empty file is not valid gzip.
       if (isCompressed && output.bytes === 0) await output.write(await compress(''))
+      return output.digest()
     },
   }
 }
@@ -125,10 +128,12 @@ async function namedBuckets(connection: Connection, names: readonly string[]): P
   return { buckets }
 }
 
-async function endBackup(output: Output, position: Position): Promise<void> {
+async function endBackup(output: Output, position: Position): Promise<string> {
   const { isSalvaged = false, isPartial = false, lost = 0, mayLackKeys = false } = position
   const leftSnapshot = position.snapshot.type === 'abandoned'
   if (isSalvaged || isPartial || lost > 0 || leftSnapshot || mayLackKeys)
     await output.write(caveatsMember({ salvaged: isSalvaged, partial: isPartial, lost, leftSnapshot, mayLackKeys }))
-  await output.write(trailer(output.digest()))
+  const sha256 = output.digest()
+  await output.write(trailer(sha256))
+  return sha256
 }

@@ -18,6 +18,16 @@ const TRIES_MAX = 3
 const PAUSE_MS_MIN = 500
 const PAUSE_MS_MAX = 4000
 
+/** The policy requires a snapshot, and there is none. */
+export class NoSnapshot extends CommandError {
+  readonly reason: string
+
+  constructor(reason: string) {
+    super(`--require-snapshot is not met, because ${reason}`, EXIT.quorumNotMet)
+    this.reason = reason
+  }
+}
+
 /** Marks the position if a loss may have taken keys of the chosen buckets. */
 export async function noteLosses({ connection, layout }: Run, position: Position): Promise<void> {
   const { losses } = connection
@@ -41,7 +51,7 @@ export async function writeBuckets(run: Run): Promise<Position> {
     keeper.release()
     const lost = `the snapshot was lost (${cause})`
     if (output.partialPath === null) {
-      if (policy === 'required') throw unmetRequirement(`${lost}, and a pipe cannot start over`)
+      if (policy === 'required') throw new NoSnapshot(`${lost}, and a pipe cannot start over`)
       env.warn(`${lost}; the ${command} continues with live data`)
       position.snapshot = { type: 'abandoned', isMarked: false }
     } else if (tries < TRIES_MAX) {
@@ -50,16 +60,12 @@ export async function writeBuckets(run: Run): Promise<Position> {
       position = await begin(run, policy)
     } else if (policy === 'required') {
       await output.startOver()
-      throw unmetRequirement(`${lost} in the last of ${TRIES_MAX} tries`)
+      throw new NoSnapshot(`${lost} in the last of ${TRIES_MAX} tries`)
     } else {
       env.warn(`${lost} in the last of ${TRIES_MAX} tries; the ${command} starts over without one`)
       position = await begin(run, 'none')
     }
   }
-}
-
-function unmetRequirement(why: string): CommandError {
-  return new CommandError(`--require-snapshot is not met, because ${why}`, EXIT.quorumNotMet)
 }
 
 /** Returns the position at which `--resume` continues, or null if the run starts from the beginning. */
@@ -132,7 +138,7 @@ async function plan({ layout, connection, keeper, env }: Run, policy: SnapshotPo
     // A backup without atomic buckets meets `--require-snapshot`, because it has no transaction to split. An export
     // does not, because the user has asked for a snapshot of that very bucket.
     if (atomic.length === 0 && policy === 'required' && layout.command === 'export')
-      throw unmetRequirement(`${quote(layout.names[0] ?? '')} is not an atomic bucket, and only those have snapshots`)
+      throw new NoSnapshot(`${quote(layout.names[0] ?? '')} is not an atomic bucket, and only those have snapshots`)
     if (atomic.length === 0 || policy === 'none') return live
 
     const result = await keeper.take(atomic)
@@ -145,7 +151,7 @@ async function plan({ layout, connection, keeper, env }: Run, policy: SnapshotPo
       continue
     }
     const refused = `no snapshot could be taken (${result.reason})`
-    if (policy === 'required') throw unmetRequirement(refused)
+    if (policy === 'required') throw new NoSnapshot(refused)
     env.warn(`${refused}; the ${layout.command} reads live data`)
     return live
   }

@@ -10,6 +10,8 @@ export interface RestoreOptions extends Pick<WriterOptions, 'concurrency' | 'w'>
   readonly failuresMax: number
   /** The full backup that a differential one needs. */
   readonly base?: string
+  /** In an archive, the time before which the point has ended, in milliseconds. */
+  readonly at?: number
   readonly verify?: boolean
   /** Accepts a backup that was unpacked or packed again. */
   readonly unverified?: boolean

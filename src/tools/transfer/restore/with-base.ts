@@ -28,6 +28,10 @@ export async function withBase(backup: BackupFile, handle: FileHandle | null, re
     if (handle === null) return backup
     throw new UsageError(`${quote(file)} is a full backup; leave out --base, or name the differential backup first`)
   }
+  if (needed.isPoint)
+    throw new CommandError(
+      `${quote(file)} is only a part of a point${effect}; restore the directory of its archive, and choose the point with --at`,
+    )
   const advice = `${quote(file)} is a differential backup, and needs --base with the full backup of ${escapeText(needed.startedAt)}, which was named ${quote(needed.file)}${effect}`
   if (handle === null || options.base === undefined) throw new CommandError(advice)
   try {

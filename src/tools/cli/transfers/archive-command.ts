@@ -1,0 +1,42 @@
+// Runs `quorate archive` until a signal, and serves its metric.
+
+import type { Command } from 'commander'
+import { MetricSet } from '../../../support/telemetry/metric-set.ts'
+import { Archiver } from '../../transfer/archive/archiver.ts'
+import { onSignals } from '../processes/guarded-command.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import type { MetricsFlags } from './metrics-flags.ts'
+import { serveMetrics } from './metrics-server.ts'
+import { environmentOf } from './transfer-command.ts'
+
+/** Durations are in seconds. */
+interface ArchiveFlags extends MetricsFlags {
+  readonly retryFor: number
+  readonly every?: number
+  readonly keepAll?: number
+  readonly keep?: number
+  readonly bucket?: readonly string[]
+  readonly once?: boolean
+  readonly quiet?: boolean
+}
+
+export async function runArchive(directory: string, command: Command, io: CommandIo): Promise<void> {
+  const flags = command.optsWithGlobals<ArchiveFlags>()
+  const { every = 60, keepAll, keep, retryFor, bucket: names = [] } = flags
+  const [keepAllMs, keepMs] = [keepAll, keep].map((seconds) => seconds && seconds * 1000)
+  const options = { everyMs: every * 1000, retryMs: retryFor * 1000, keepAllMs, keepMs, names }
+  const env = { ...environmentOf(command, io), ...(flags.quiet && { note() {} }) }
+  using archiver = await Archiver.open(directory, options, env)
+  const stop = new AbortController()
+  using cleanUp = new DisposableStack()
+  if (flags.metricsPort !== undefined) cleanUp.defer(await serveMetrics(flags, io, () => metricsOf(archiver)))
+  cleanUp.defer(onSignals(io, () => stop.abort()))
+  await (flags.once ? archiver.once(stop.signal) : archiver.run(stop.signal))
+}
+
+function metricsOf({ lastPointMs }: Archiver): Promise<string> {
+  const set = new MetricSet()
+  const help = 'When the last point began that is as good as a backup; 0 if there is none.'
+  set.gauge('quorate_archive_last_point_timestamp_seconds', help, [[{}, lastPointMs / 1000]])
+  return set.text()
+}

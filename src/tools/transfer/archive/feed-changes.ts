@@ -1,0 +1,75 @@
+// Reads a bucket's feed until it has caught up, and turns its changes into the lines of a differential backup.
+
+import { feedRequest } from '../../../clients/client/transport/http.ts'
+import { lineOf, type Value } from '../../../support/export-record.ts'
+import { expectJson, problemIn } from '../../command/answers.ts'
+import { BODY } from '../../command/bodies.ts'
+import { PAGE_KEYS_MAX, readResults } from '../bucket-reader.ts'
+import { lookUpBucket } from '../buckets.ts'
+import type { Connection } from '../connection.ts'
+import { goneLine, positionOf, precedes } from '../differential/lines.ts'
+import { valuesIn } from '../key-store.ts'
+
+export interface FeedChanges {
+  readonly cursor: string
+  /** In the order of a listing. Null if they were not wanted, are too many, or include an unreadable key. */
+  readonly lines: string | null
+}
+
+/** The changes are sorted in memory. Beyond these limits, a comparison of all keys finds them instead. */
+const KEYS_MAX = 100_000
+const CHARACTERS_MAX = 32 * 1024 * 1024
+const CANNOT_CONTINUE: readonly unknown[] = ['cursor-expired', 'bad-cursor', 'no-feed']
+
+/** Without a cursor, the feed has all keys. Returns null if it cannot continue from the cursor, or stalls. */
+export async function readFeed(
+  connection: Connection,
+  bucket: string,
+  from: string | undefined,
+  wantsLines: boolean,
+): Promise<FeedChanges | null> {
+  const path = `/v1/changes/${encodeURIComponent(bucket)}?skipLost=true`
+  const lines = new Map<string, string>()
+  let characters = 0
+  let isWhole = wantsLines
+  const add = (key: string, values: readonly Value[]): void => {
+    const line = values.length === 0 ? goneLine(key) : lineOf({ key, values })
+    characters += line.length - (lines.get(key)?.length ?? 0)
+    lines.set(key, line)
+    isWhole &&= lines.size <= KEYS_MAX && characters <= CHARACTERS_MAX
+  }
+  const addUnread = async (keys: readonly string[]): Promise<void> => {
+    const { readLevels } = await lookUpBucket(connection, bucket)
+    for await (const group of readResults(connection, keys, { bucket, levels: readLevels })) {
+      for (const [key, read] of group) {
+        if (read.ok) add(key, read.values)
+        else isWhole = false
+      }
+      if (!isWhole) return
+    }
+  }
+  let progressAt = performance.now()
+  for (let cursor = from; ;) {
+    const answer = await connection.ask(feedRequest(path, { cursor, limit: PAGE_KEYS_MAX }, 0))
+    if (CANNOT_CONTINUE.includes(problemIn(answer)?.code)) return null
+    const page = expectJson(answer, BODY.changes)
+    isWhole &&= (page.lost ?? []).length === 0
+    const unread: string[] = []
+    for (const item of isWhole ? page.changes : []) {
+      const values = 'deleted' in item ? [] : valuesIn(item)
+      if (values === null) unread.push(item.key)
+      else add(item.key, values)
+    }
+    if (unread.length > 0) await addUnread(unread)
+    cursor = page.cursor
+    if (!page.more) return { cursor, lines: isWhole ? inListingOrder(bucket, lines) : null }
+    if (page.changes.length > 0) progressAt = performance.now()
+    else if (performance.now() - progressAt > connection.timeoutMs) return null
+  }
+}
+
+function inListingOrder(bucket: string, lines: ReadonlyMap<string, string>): string {
+  const positions = [...lines.keys()].map((key) => positionOf(bucket, key))
+  positions.sort((a, b) => (precedes(a, b) ? -1 : 1))
+  return positions.map(({ key }) => lines.get(key)).join('')
+}

@@ -1,0 +1,80 @@
+// What `quorate history` shows: an archive's points with their numbers of changes, or the states of one key.
+
+import { asResult } from '../../command/exit-status.ts'
+import { keyOf } from '../differential/lines.ts'
+import type { Warn } from '../environment.ts'
+import { BrokenChain, ChainReader, holdsBucket, isRecord, openChain } from './chain.ts'
+import { type Archive, isDaily, nameOf, type Point, type PointFile } from './points.ts'
+
+/** In milliseconds. */
+export interface Stretch {
+  readonly from?: number | undefined
+  readonly to?: number | undefined
+}
+
+export interface PointRow extends Pick<Point, 'startedAt' | 'endedAt' | 'repeats' | 'isComplete'> {
+  readonly file: string
+  readonly isDaily: boolean
+  readonly changed: number
+  readonly deleted: number
+}
+
+/** The first point in which a key had a state. */
+export interface KeyState extends Pick<Point, 'startedAt' | 'endedAt'> {
+  /** The key's line in an export. Null if it had no value. */
+  readonly line: string | null
+}
+
+/** The file has no line for the key, so its base decides. */
+const IN_BASE = Symbol('in base')
+type Found = string | null | typeof IN_BASE | BrokenChain
+
+export function pointsWithin({ points }: Archive, { from = -Infinity, to = Infinity }: Stretch): Point[] {
+  return points.filter(({ startedAt, endedAt }) => Date.parse(endedAt) >= from && Date.parse(startedAt) <= to)
+}
+
+/** With a bucket, it counts only that one's keys. */
+export function rowOf(point: Point, bucket?: string): PointRow {
+  const { startedAt, endedAt, repeats, isComplete } = point
+  const changes = point.changes.filter((one) => bucket === undefined || one.bucket === bucket)
+  const changed = changes.reduce((sum, one) => sum + one.changed, 0)
+  const deleted = changes.reduce((sum, one) => sum + one.deleted, 0)
+  return { startedAt, endedAt, changed, deleted, file: nameOf(point), isDaily: isDaily(point), repeats, isComplete }
+}
+
+/** Reads each file once. It leaves out the points that need a damaged file, and warns of that file. */
+export async function statesOf(
+  archive: Archive,
+  points: readonly Point[],
+  { bucket, key }: { readonly bucket: string; readonly key: string },
+  warn: Warn,
+): Promise<KeyState[]> {
+  const found = new Map<string, Found>()
+  const lookUp = async (file: PointFile): Promise<Found> => {
+    await using cleanUp = new AsyncDisposableStack()
+    const chain = await openChain(archive, [file], cleanUp).catch(asResult(BrokenChain))
+    if (chain instanceof BrokenChain) {
+      warn(chain.message)
+      return chain
+    }
+    if (!chain.every((layer) => holdsBucket(layer, bucket))) return null
+    for await (const { line } of cleanUp.use(new ChainReader(chain)).entriesOf(bucket))
+      if (keyOf(line) === key) return isRecord(line) ? line.toString() : null
+    return IN_BASE
+  }
+  const lineIn = async ({ files }: Point): Promise<string | null | BrokenChain> => {
+    for (const file of files) {
+      if (!found.has(file.name)) found.set(file.name, await lookUp(file))
+      const line = found.get(file.name) as Found
+      if (line !== IN_BASE) return line
+    }
+    return null
+  }
+  const states: KeyState[] = []
+  for (const point of points) {
+    const line = await lineIn(point)
+    if (line instanceof BrokenChain || line === states.at(-1)?.line) continue
+    states.push({ startedAt: point.startedAt, endedAt: point.endedAt, line })
+  }
+  return states
+}

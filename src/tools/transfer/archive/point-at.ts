@@ -1,0 +1,32 @@
+// Opens the point of an archive that `restore DIR` loads.
+
+import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { quote } from '../../command/text.ts'
+import type { BackupFile } from '../backup-format.ts'
+import { effectOfRefusal } from '../restore/contents.ts'
+import type { Request } from '../restore/options.ts'
+import { backupOf, BrokenChain, openChain } from './chain.ts'
+import { Archive } from './points.ts'
+
+/** The last point that ended before `--at`, as one full backup. `cleanUp` closes its files. */
+export async function openPoint({ file, options, env }: Request, cleanUp: AsyncDisposableStack): Promise<BackupFile> {
+  const archive = await Archive.read(file, env.warn)
+  const { at = Infinity } = options
+  const point = archive.points.findLast(({ endedAt }) => Date.parse(endedAt) <= at)
+  if (point === undefined)
+    throw new CommandError(
+      `no point of ${quote(file)} ended before ${new Date(at).toISOString()}; the first ended at ${archive.points[0]?.endedAt}`,
+      EXIT.notFound,
+    )
+  if (point.repeats.length > 0)
+    env.warn(`the point of ${point.startedAt} got no snapshot, so its atomic buckets are those of an earlier one`)
+  try {
+    return backupOf(await openChain(archive, point.files, cleanUp))
+  } catch (error) {
+    if (!(error instanceof BrokenChain)) throw error
+    const isIntact = (files: typeof point.files): boolean => files.every(({ name }) => name !== error.file)
+    const earlier = archive.points.slice(0, archive.points.indexOf(point)).findLast(({ files }) => isIntact(files))
+    const advice = earlier ? `; --at ${earlier.endedAt} chooses the last point that does not need it` : ''
+    throw new CommandError(`${error.message}${effectOfRefusal(options)}${advice}`)
+  }
+}

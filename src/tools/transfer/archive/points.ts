@@ -1,0 +1,209 @@
+// The files of an archive (../README.md). Each point has a backup file and a description. The description is synced
+// first, and the point exists once its backup file has its final name.
+
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { gunzipSync, gzipSync } from 'node:zlib'
+import { syncFolder } from '../../../server/io/sync-folder.ts'
+import { reasonOf, systemCode } from '../../../server/io/system-error.ts'
+import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
+import { unreadableFile, unwritableFile } from '../../command/file-errors.ts'
+import { escapeText, quote } from '../../command/text.ts'
+import type { Warn } from '../environment.ts'
+
+export interface PointFile {
+  readonly name: string
+  readonly sha256: string
+  /** A difference of level L stands for 16^L points. */
+  readonly level: number
+  /** The file has no change of an atomic bucket, because there was no snapshot. */
+  readonly isRepeat: boolean
+}
+
+export interface Retention {
+  readonly keepAllMs: number
+  readonly keepMs: number
+}
+
+export interface BucketChanges {
+  readonly bucket: string
+  readonly changed: number
+  readonly deleted: number
+}
+
+export interface BucketSize {
+  readonly bucket: string
+  readonly keys: number
+}
+
+/** The last daily point before `bucket` lost half of its `keys`. */
+export interface BeforeLoss extends BucketSize {
+  readonly name: string
+  readonly archivedMs: number
+}
+
+export interface Point {
+  readonly clusterId: string
+  /** The buckets of `--bucket`. Without any, the point covers all. */
+  readonly names: readonly string[]
+  readonly retention: Retention
+  readonly startedAt: string
+  readonly endedAt: string
+  /** The archived time since the first point. The ages of points are measured on this clock. */
+  readonly archivedMs: number
+  /** The point's own file, and then each file's base, down to a full backup. */
+  readonly files: readonly [PointFile, ...PointFile[]]
+  /** The buckets that differ from the point before. */
+  readonly changes: readonly BucketChanges[]
+  /** The atomic buckets that are as in the point before, because there was no snapshot. */
+  readonly repeats: readonly string[]
+  /** False if keys were unreadable, or the cluster had a loss. */
+  readonly isComplete: boolean
+  /** Only a daily point has these. */
+  readonly sizes: readonly BucketSize[]
+  /** Only a daily point has these. Those of the newest one apply. */
+  readonly beforeLosses: readonly BeforeLoss[]
+}
+
+/** By bucket, a cursor of its feed. The point has every change before it. */
+export type Cursors = ReadonlyMap<string, string>
+
+interface Description extends Point {
+  readonly quorateArchive: number
+  readonly cursors: readonly (readonly [bucket: string, cursor: string])[]
+}
+
+const FORMAT = 1
+const NUMBER_DIGITS = 9
+const POINT_FILE = /^\d{9}-\d{8}T\d{6}Z\.(?:backup|diff)/
+const DESCRIPTION = '.point'
+const PARTIAL = '.partial'
+
+export function nameOf(point: Point): string {
+  return point.files[0].name
+}
+
+export function isDaily(point: Point): boolean {
+  return point.files.length === 1
+}
+
+export class Archive {
+  readonly path: string
+  /** From oldest to newest, in the order in which they were added. Their times may have another order. */
+  readonly points: Point[] = []
+  /** A message for each file that is missing, and for each description that is damaged. */
+  readonly flaws: string[] = []
+  #lastNumber = 0
+
+  static async open(path: string): Promise<Archive> {
+    const archive = new Archive(path)
+    const names = new Set(await archive.#list())
+    for (const name of new Set([...names].map(pointNameOf))) {
+      archive.#lastNumber = Number.parseInt(name)
+      if (names.has(name + PARTIAL)) continue
+      const point = await archive.#describe(name)
+      if (point === null) continue
+      if (!names.has(name)) archive.flaws.push(`${archive.quoted(name)} is missing`)
+      archive.points.push(point)
+    }
+    return archive
+  }
+
+  /** Like `open`, but it throws if there is no point, and warns of the flaws. */
+  static async read(path: string, warn: Warn): Promise<Archive> {
+    const archive = await Archive.open(path)
+    for (const flaw of archive.flaws) warn(flaw)
+    if (archive.points.length > 0) return archive
+    throw new UsageError(`cannot read ${quote(path)}: it is a directory without a point of "quorate archive"`)
+  }
+
+  private constructor(path: string) {
+    this.path = path
+  }
+
+  pathOf(name: string): string {
+    return join(this.path, name)
+  }
+
+  quoted(name: string): string {
+    return quote(this.pathOf(name))
+  }
+
+  /** The name for a new point's file. No number is used twice, even if its point is damaged. */
+  nextName(type: 'backup' | 'diff'): string {
+    const number = String(++this.#lastNumber).padStart(NUMBER_DIGITS, '0')
+    return `${number}-${compactTime(Date.now())}.${type}`
+  }
+
+  /** None if the point's description cannot be read. */
+  async cursorsOf(name: string): Promise<Cursors> {
+    return new Map((await this.#read(name).catch(() => null))?.cursors)
+  }
+
+  /** Must precede the rename of the point's file. */
+  async writeDescription(point: Point, cursors: Cursors): Promise<void> {
+    const path = this.pathOf(nameOf(point) + DESCRIPTION)
+    const description: Description = { quorateArchive: FORMAT, ...point, cursors: [...cursors] }
+    try {
+      await writeFile(path, gzipSync(JSON.stringify(description)), { mode: 0o600, flush: true })
+      await syncFolder(this.path)
+    } catch (error) {
+      throw unwritableFile(path, error, EXIT.failed)
+    }
+  }
+
+  /** The description goes last, so that a later run finds the point expired again. */
+  async remove(point: Point): Promise<void> {
+    await this.#delete(nameOf(point))
+    await this.#delete(nameOf(point) + DESCRIPTION)
+    this.points.splice(this.points.indexOf(point), 1)
+  }
+
+  /** Removes the files of points that were never finished. The caller must hold the archive's lock. */
+  async removeUnfinished(): Promise<void> {
+    const names = await this.#list()
+    for (const name of names.filter((one) => one.endsWith(PARTIAL))) await this.#delete(pointNameOf(name) + DESCRIPTION)
+    for (const name of names.filter((one) => one.includes(PARTIAL))) await this.#delete(name)
+  }
+
+  async #delete(name: string): Promise<void> {
+    await rm(this.pathOf(name), { force: true }).catch((error: unknown) => {
+      throw unwritableFile(this.pathOf(name), error, EXIT.failed)
+    })
+  }
+
+  async #list(): Promise<string[]> {
+    const names = await readdir(this.path).catch((error: unknown) => Promise.reject(unreadableFile(this.path, error)))
+    return names.filter((name) => POINT_FILE.test(name)).sort()
+  }
+
+  /** Null if the description is missing or damaged, which is noted as a flaw. */
+  async #describe(name: string): Promise<Point | null> {
+    const subject = this.quoted(name + DESCRIPTION)
+    const description = await this.#read(name).catch((error: unknown) => {
+      const isMissing = systemCode(error) === 'ENOENT'
+      this.flaws.push(`${subject} ${isMissing ? 'is missing' : `cannot be read: ${escapeText(reasonOf(error))}`}`)
+      return null
+    })
+    if (description === null) return null
+    const { quorateArchive, cursors: _cursors, ...point } = description
+    if (quorateArchive === FORMAT) return point
+    throw new CommandError(
+      `${subject} has format ${Number(quorateArchive)}, and this version of quorate reads format ${FORMAT}; use a newer one`,
+    )
+  }
+
+  /** The checksum of gzip shows that the text is as it was written. */
+  async #read(name: string): Promise<Description> {
+    return JSON.parse(gunzipSync(await readFile(this.pathOf(name + DESCRIPTION))).toString()) as Description
+  }
+}
+
+/** A time for a file's name, such as 20270108T203000Z. */
+export function compactTime(timeMs: number): string {
+  return new Date(timeMs).toISOString().replaceAll(/[-:]|\.\d+/g, '')
+}
+
+function pointNameOf(file: string): string {
+  return POINT_FILE.exec(file)?.[0] ?? file
+}

@@ -1,0 +1,24 @@
+// A node in the test's own process, with a directory for its archive.
+
+import { join } from 'node:path'
+import { expect, onTestFinished } from 'vitest'
+import { createClient } from '../../../../src/clients/client/index.ts'
+import type { PointRow } from '../../../../src/tools/transfer/archive/history.ts'
+import { runCli } from '../../cli/fake-node.ts'
+import { scratchDirectory } from '../../cli/started-node.ts'
+import { servedNode } from '../served-node.ts'
+
+export async function archivedNode() {
+  const { url } = await servedNode()
+  const db = createClient(url, { warnings: false })
+  onTestFinished(() => db.close())
+  const directory = join(scratchDirectory(), 'archive')
+  const cli = (command: string, ...words: string[]) => runCli([command, directory, '--url', url, ...words])
+  const addPoint = async (...words: string[]): Promise<PointRow & { bytes: number }> => {
+    const { status, stdout, stderr } = await cli('archive', '--once', '--json', ...words)
+    expect(status, stderr).toBe(0)
+    return JSON.parse(stdout) as PointRow & { bytes: number }
+  }
+  const history = (...words: string[]) => runCli(['history', directory, '--json', ...words])
+  return { url, db, directory, cli, addPoint, history }
+}

@@ -1,0 +1,151 @@
+// `undo` puts back what changed in one stretch of time, and overwrites nothing else.
+
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { KeyStore } from '../../../../src/tools/transfer/key-store.ts'
+import { configure, keyUrl, send, storedTexts } from '../../../system/integration/stored-values.ts'
+import { agreeAfter, runCli, saying } from '../../cli/fake-node.ts'
+import { archivedNode } from './archived-node.ts'
+
+vi.setConfig({ testTimeout: 60_000 })
+
+/** Archives the cluster around `deploy`, and returns the words and the command that undo it. */
+async function around(node: Awaited<ReturnType<typeof archivedNode>>, deploy: () => Promise<unknown>) {
+  const { endedAt } = await node.addPoint()
+  await deploy()
+  const { startedAt } = await node.addPoint()
+  const words = ['undo', node.directory, '--url', node.url, '--from', endedAt, '--to', startedAt, '--json']
+  const undo = async (flags: string) => {
+    const { status, stdout, stderr } = await runCli([...words, '--yes', ...flags.split(' ')])
+    return { status, stderr, ...(JSON.parse(stdout || '{}') as { backup?: string }) }
+  }
+  return { words, undo }
+}
+
+const numbered = (prefix: string, count: number, value: number) =>
+  Array.from({ length: count }, (_, at) => [`${prefix}${at}`, value] as const)
+
+test('a bad deploy is undone, and the good writes before and after it stay', async () => {
+  const node = await archivedNode()
+  const products = await node.db.lww<number>('products', { settings: { changesSeconds: '1h' } })
+  const orders = await node.db.atomic<number>('orders')
+  await products.setMany(numbered('p', 700, 1))
+  await orders.setMany([...numbered('acme/', 300, 1), ...numbered('globex/', 3, 1)])
+  await node.addPoint()
+  await products.setMany({ p0: 2, p600: 2 })
+  const { undo } = await around(node, async () => {
+    await products.setMany([...numbered('p', 600, 0), ['junk', 0]])
+    await orders.deletePrefix('acme/')
+  })
+  await products.setMany({ p1: 3, p601: 3 })
+  await orders.setMany({ 'acme/new': 3, 'globex/0': 3 })
+  const counts = { restored: 899, deleted: 0, created: 1, changedSince: 1, status: 4, stderr: saying('"p1"') }
+  expect(await undo('--bucket products --bucket orders --dry-run')).toMatchObject(counts)
+  expect(await products.get('p0')).toBe(0)
+  const done = await undo('--bucket products --bucket orders')
+  expect(done).toMatchObject(counts)
+  expect(done.stderr).toContain('stop the writers')
+  expect(await products.getMany(['p0', 'p1', 'p599', 'p600', 'p601', 'junk'])).toEqual([2, 3, 1, 2, 3, 0])
+  expect(await orders.getMany(['acme/0', 'acme/299', 'acme/new', 'globex/0'])).toEqual([1, 1, 3, 3])
+  expect(await undo('--bucket products --prune')).toMatchObject({ restored: 0, unchanged: 599, deleted: 1 })
+  expect(await products.get('junk')).toBeUndefined()
+  await runCli(['restore', done.backup!, '--bucket', 'products', '--overwrite', '--url', node.url])
+  expect(await products.get('p0')).toBe(0)
+})
+
+test.for(['lww', 'siblings', 'atomic'])('a write right before undo’s own is not overwritten: %s', async (conflict) => {
+  const node = await archivedNode()
+  await configure(node.url, 'b', { conflict })
+  const put = (key: string, text: string) =>
+    send('PUT', keyUrl(node.url, 'b', key), text, { 'quorate-context': 'latest' })
+  await Promise.all([put('changed', 'good'), put('deleted', 'good')])
+  const { undo } = await around(node, () =>
+    Promise.all([put('changed', 'bad'), put('created', 'bad'), send('DELETE', keyUrl(node.url, 'b', 'deleted'))]),
+  )
+  const keys = ['changed', 'created', 'deleted']
+  const method = conflict === 'atomic' ? 'transact' : 'write'
+  const spy = vi.spyOn(KeyStore.prototype, method).mockImplementationOnce(async function (
+    this: KeyStore,
+    ...args: unknown[]
+  ) {
+    spy.mockRestore()
+    for (const key of keys) await put(key, 'later')
+    return (await (this[method] as (...all: unknown[]) => Promise<unknown>)(...args)) as never
+  })
+  onTestFinished(() => spy.mockRestore())
+  expect((await undo('--bucket b --prune')).status).toBe(4)
+  for (const key of keys) expect(await storedTexts(node.url, 'b', key), key).toEqual(['later'])
+})
+
+test('siblings come back, and a value that only expired does not', async () => {
+  const node = await archivedNode()
+  await configure(node.url, 'carts', {})
+  const cart = keyUrl(node.url, 'carts', 'ada')
+  for (const text of ['tea', 'milk', 'milk']) await send('PUT', cart, text)
+  const resolved = keyUrl(node.url, 'carts', 'bob')
+  for (const text of ['tea', 'tea']) await send('PUT', resolved, text)
+  await send('PUT', keyUrl(node.url, 'carts', 'brief'), 'x', { 'quorate-ttl': '1' })
+  const { undo } = await around(node, async () => {
+    await send('PUT', cart, 'bad', { 'quorate-context': 'latest' })
+    await send('PUT', resolved, 'tea', { 'quorate-context': 'latest' })
+    await expect.poll(() => storedTexts(node.url, 'carts', 'brief'), { timeout: 10_000 }).toEqual([])
+  })
+  expect(await undo('--bucket carts')).toMatchObject({ status: 0, restored: 2 })
+  expect(await storedTexts(node.url, 'carts', 'bob')).toEqual(['tea', 'tea'])
+  expect(await storedTexts(node.url, 'carts', 'ada')).toEqual(['milk', 'milk', 'tea'])
+})
+
+test('an atomic key that changed again stops the undo, and only whole transactions can run again', async () => {
+  const node = await archivedNode()
+  const shop = await node.db.atomic<number>('shop')
+  const keys = ['a/x', 'a/y', 'b/x', 'b/y']
+  await shop.setMany(keys.map((key) => [key, 0] as const))
+  const order = async (tenant: string) =>
+    shop.transaction((tx) => ['x', 'y'].forEach((key) => tx.increment(`${tenant}/${key}`)), { idempotencyKey: tenant })
+  const orderBoth = () => Promise.all([order('a'), order('b')])
+  const { undo } = await around(node, orderBoth)
+  await shop.set('b/x', 9)
+  expect(await undo('--bucket shop')).toMatchObject({ status: 4, stderr: saying('--skip-changed') })
+  expect(await shop.getMany(keys)).toEqual([1, 1, 9, 1])
+  expect(await undo('--bucket shop --prefix a/ --dry-run')).toMatchObject({ status: 0, restored: 2, deleted: 1 })
+  expect(await undo('--bucket shop --skip-changed')).toMatchObject({ status: 4, stderr: saying('will not run again') })
+  expect(await shop.getMany(keys)).toEqual([0, 0, 9, 0])
+  await orderBoth()
+  expect(await shop.getMany(keys)).toEqual([1, 1, 9, 0])
+})
+
+test('it asks with the real stretch, and refuses what it cannot undo', async () => {
+  const node = await archivedNode()
+  await configure(node.url, 'views', { conflict: 'counter' })
+  await configure(node.url, 'pages', { preset: 'cache' })
+  const prices = await node.db.lww<number>('prices')
+  const { words, undo } = await around(node, () => prices.set('tea', 1))
+  for (const bucket of ['views', 'pages'])
+    expect(await undo(`--bucket ${bucket}`)).toMatchObject({ status: 1, stderr: saying(/restore .* --at /) })
+  expect(await undo('--bucket typo')).toMatchObject({ status: 3 })
+  expect(await undo('--bucket prices --to 0s')).toMatchObject({ status: 3, stderr: saying('--once') })
+  expect(await undo('--bucket prices --from 1h')).toMatchObject({ status: 3, stderr: saying('ended before') })
+  const asked = await agreeAfter(() => {}, [...words, '--bucket', 'prices', '--prune'])
+  expect(asked).toMatchObject({ status: 0, stderr: saying(/between \S+Z and \S+Z .* 1 to delete/) })
+})
+
+test('a stretch that is much wider than the requested one needs its own times', async () => {
+  const node = await archivedNode()
+  await node.db.bucket('prices').set('tea', 1)
+  const earlier = new Date(Date.now() - 600_000).toISOString()
+  const now = vi.spyOn(Date.prototype, 'toISOString').mockReturnValue(earlier)
+  await node.addPoint().finally(() => now.mockRestore())
+  await node.addPoint()
+  const undo = (...times: string[]) => node.cli('undo', '--bucket', 'prices', '--yes', ...times)
+  const refused = await undo('--from', '5m', '--to', '4m')
+  expect(refused).toMatchObject({ status: 1, stderr: saying('over two minutes') })
+  expect((await undo(...refused.stderr.trim().split(' ').slice(-4))).status).toBe(0)
+})
+
+test('a point that did not cover a bucket does not count for it', async () => {
+  const node = await archivedNode()
+  await Promise.all([node.db.bucket('a').set('key', 1), node.db.bucket('b').set('key', 1)])
+  const { endedAt } = await node.addPoint('--bucket', 'a')
+  await node.addPoint()
+  const undone = await node.cli('undo', '--from', endedAt, '--to', endedAt, '--bucket', 'b', '--prune', '--yes')
+  expect([undone.status, await node.db.bucket('b').get('key')]).toEqual([3, 1])
+})
