@@ -1,4 +1,4 @@
-// Of the processes that regenerate one session, only one succeeds, and saves or lost answers do not keep it from that.
+// If several processes regenerate one session, exactly one succeeds, even with concurrent saves or lost answers.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { SessionBucket } from '../../../src/clients/adapters/session-bucket.ts'
