@@ -133,7 +133,7 @@ it('stores values as they are when Keyv does not serialize them', async () => {
 
 it('hits after a cache has missed 20 times at once', async () => {
   const caches = Array.from({ length: 20 }, () => {
-    const keyv = new Keyv5(new KeyvQuorate(cluster.urls[0], { bucket: 'pages', timeout: '60s' }))
+    const keyv = new Keyv6(new KeyvQuorate(cluster.urls[0], { bucket: 'pages', timeout: '60s' }))
     resources.defer(() => keyv.disconnect())
     return createCache({ stores: [keyv] })
   })

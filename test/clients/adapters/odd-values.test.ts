@@ -1,6 +1,5 @@
 // The adapters take what the libraries' own stores take, and one bad stored value stops nothing else.
 
-import { createCache } from 'cache-manager'
 import Keyv6 from 'keyv'
 import Keyv5 from 'keyv5'
 import { createStorage } from 'unstorage'
@@ -91,11 +90,11 @@ describe('Keyv', () => {
     [0, null],
     ['3600000', 60],
     [Temporal.Duration.from({ hours: 1 }), 60],
-  ] as const)('takes the TTL %s through cache-manager', async ([ttl, minutes]) => {
+  ] as const)('takes the TTL %s from Keyv 5', async ([ttl, minutes]) => {
     const { admin } = await serve()
-    const cache = createCache({ stores: [new Keyv5(new KeyvQuorate(admin), { throwOnErrors: true })] })
-    await cache.set('one', 1, ttl as number)
-    await cache.mset([{ key: 'many', value: 1, ttl: ttl as number }])
+    const keyv = new Keyv5(new KeyvQuorate(admin), { throwOnErrors: true })
+    await keyv.set('one', 1, ttl as number)
+    await keyv.setMany([{ key: 'many', value: 1, ttl: ttl as number }])
     for (const key of ['one', 'many']) expect(await minutesLeft(admin, 'keyv', `keyv/keyv:${key}`)).toBe(minutes)
   })
 

@@ -2,7 +2,7 @@
 // its timeout fails the test.
 
 import { createCache } from 'cache-manager'
-import Keyv from 'keyv5'
+import Keyv from 'keyv'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import {

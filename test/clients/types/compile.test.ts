@@ -25,8 +25,7 @@ function compile(files: readonly string[], sources: Readonly<Record<string, stri
   const entryPoints = Object.entries(manifest.exports).flatMap(([path, targets]) =>
     typeof targets === 'string' ? [] : [[`quorate${path.slice(1)}`, [join(ROOT, targets['quorate-source'])]] as const],
   )
-  // The manual's example with cache-manager has its reader install Keyv 5.
-  const paths = { ...Object.fromEntries(entryPoints), keyv: [join(ROOT, 'node_modules/keyv5/dist/index.d.ts')] }
+  const paths = Object.fromEntries(entryPoints)
   const config = {
     extends: join(ROOT, 'tsconfig.json'),
     compilerOptions: { paths, declaration: false, noUnusedLocals: false },
