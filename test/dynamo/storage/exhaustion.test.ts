@@ -88,3 +88,19 @@ it('a compaction step that runs out of memory does not lose the item that it was
   expect(failed).toBe(1)
   for (const ref of live) expect(() => arena.bufferOf(ref)).not.toThrow()
 })
+
+it("a write whose allocation fails leaves its bucket's counts as they were", async () => {
+  const storage = await openStorage(null)
+  storage.putRecord(19, 'b', 'k', record(1), [])
+  const add = vi.fn()
+  storage.memtable.countsOf('b').set(19, { add })
+  // A record of the same size would be overwritten in place.
+  const write = (key: string) => () => storage.putRecord(19, 'b', key, record(1_000_000), [])
+  for (const key of ['k', 'new']) {
+    vi.spyOn(Arena.prototype, 'allocate').mockThrowOnce(new RangeError('Array buffer allocation failed'))
+    expect(write(key)).toThrow('allocation failed')
+  }
+  expect(add).not.toHaveBeenCalled()
+  write('k')()
+  expect(add.mock.calls.map(([, , sign]) => sign)).toEqual([-1, 1])
+})

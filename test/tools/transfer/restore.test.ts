@@ -11,6 +11,7 @@ import { AuditLog } from '../../../src/server/service/audit-log.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { openConnection } from '../../../src/tools/cli/transfers/transfer-command.ts'
+import { ClusterConnection } from '../../../src/tools/transfer/cluster-connection.ts'
 import { NO_PROGRESS } from '../../../src/tools/transfer/environment.ts'
 import { runRestore } from '../../../src/tools/transfer/restore.ts'
 import { configure, keyUrl, send, storedTexts } from '../../system/integration/stored-values.ts'
@@ -93,6 +94,18 @@ test('a restore sets the backup’s quota after its keys, and may exceed the quo
   save({ settings: { quotaBytes: 1024 } })
   expect(await restore(`--into ${into}`)).toMatchObject({ status: 0 })
   expect(Object.keys(await stored(into))).toHaveLength(7)
+})
+
+test('a restore that fails before its first key still sets the quota of the bucket that it has created', async () => {
+  const into = `${bucket}-limited`
+  save({ settings: { conflict: 'atomic', quotaBytes: 1024 }, header: { revisionFloor: 1 } })
+  const { ask } = Object.getOwnPropertyDescriptors(ClusterConnection.prototype)
+  vi.spyOn(ClusterConnection.prototype, 'ask').mockImplementation(function (this: ClusterConnection, request, retryMs) {
+    const raisesRevisions = 'path' in request && request.path === '/v1/revision-floor'
+    return raisesRevisions ? Promise.reject(new Error('unforeseen')) : ask.value!.call(this, request, retryMs)
+  })
+  expect(await restore(`--into ${into}`)).toMatchObject({ status: 1, stderr: saying('unforeseen') })
+  expect([await stored(into), node.getBucket(into).settings.quotaBytes]).toEqual([{}, 1024])
 })
 
 test.each([
