@@ -106,7 +106,8 @@ test('with all nodes frozen, only the first call takes its timeout', async () =>
 
 test('with all nodes dead, calls fail and a wrap goes on, while a lock and a watch wait for the recovery', async () => {
   const handles = await handlesOf('lww')
-  const keyv = new Keyv(new KeyvQuorate(cluster.urls, { ...FAIL_FAST, bucket: 'cache' })).on('error', () => {})
+  const keyv = new Keyv(new KeyvQuorate(cluster.urls, { ...FAIL_FAST, bucket: 'cache' }))
+  keyv.on('error', () => {})
   onTestFinished(() => keyv.disconnect())
   const cache = createCache({ stores: [keyv] })
   await cache.wrap('before', () => 1)

@@ -2,6 +2,7 @@
 import { expect, it, vi } from 'vitest'
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { Arena } from '../../../src/dynamo/storage/memtable/arena.ts'
+import type { RecordCount } from '../../../src/dynamo/storage/memtable/memtable.ts'
 import { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
 import { ACTOR, openStorage, keyStateOf } from './fixture.ts'
 
@@ -92,7 +93,7 @@ it('a compaction step that runs out of memory does not lose the item that it was
 it("a write whose allocation fails leaves its bucket's counts as they were", async () => {
   const storage = await openStorage(null)
   storage.putRecord(19, 'b', 'k', record(1), [])
-  const add = vi.fn()
+  const add = vi.fn<RecordCount['add']>()
   storage.memtable.countsOf('b').set(19, { add })
   // A record of the same size would be overwritten in place.
   const write = (key: string) => () => storage.putRecord(19, 'b', key, record(1_000_000), [])
