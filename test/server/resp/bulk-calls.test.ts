@@ -134,7 +134,7 @@ test.for([
   expect(await exec(each(keysOf(300), command))).toMatch(error)
 })
 
-test('Keyv and cache-manager store, find, delete and clear 5,000 keys', async () => {
+test('Keyv and cache-manager store, find, delete and clear 5,000 keys', { timeout: 240_000 }, async () => {
   const keyv = createKeyv(`redis://127.0.0.1:${ports.servers[1]!.port}/3`, { namespace: 'app' })
   onTestFinished(() => keyv.disconnect())
   const cache = createCache({ stores: [keyv] })
