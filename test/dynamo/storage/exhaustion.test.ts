@@ -95,13 +95,13 @@ it("a write whose allocation fails leaves its bucket's counts as they were", asy
   storage.putRecord(19, 'b', 'k', record(1), [])
   const add = vi.fn<RecordCount['add']>()
   storage.memtable.countsOf('b').set(19, { add })
-  // A record of the same size would be overwritten in place.
-  const write = (key: string) => () => storage.putRecord(19, 'b', key, record(1_000_000), [])
+  // A record of the same size would be overwritten in place, without an allocation.
+  const larger = record(1_000_000)
   for (const key of ['k', 'new']) {
     vi.spyOn(Arena.prototype, 'allocate').mockThrowOnce(new RangeError('Array buffer allocation failed'))
-    expect(write(key)).toThrow('allocation failed')
+    expect(() => storage.putRecord(19, 'b', key, larger, [])).toThrow('allocation failed')
   }
   expect(add).not.toHaveBeenCalled()
-  write('k')()
+  storage.putRecord(19, 'b', 'k', larger, [])
   expect(add.mock.calls.map(([, , sign]) => sign)).toEqual([-1, 1])
 })
