@@ -1,6 +1,6 @@
 # One node. It listens on every interface, so it needs QUORATE_AUTH_FILE and QUORATE_SECRET_FILE, or else, to try it on this machine:
 #
-#   docker run -e QUORATE_NAME=node-0 -e QUORATE_EXPECT=1 -e QUORATE_INSECURE=true -v quorate:/data -p 127.0.0.1:7480:7480 quorate:0.12.0
+#   docker run -e QUORATE_NAME=node-0 -e QUORATE_EXPECT=1 -e QUORATE_INSECURE=true -v quorate:/data -p 127.0.0.1:7480:7480 quorate:0.13.0
 #
 # QUORATE_EXPECT=1 lets a node with an empty volume form a new cluster. Leave it out from the second start on.
 #

@@ -16,7 +16,7 @@
 # A node that is stopped or killed keeps its data in its volume. Prometheus and Grafana: monitoring/monitoring.yml.
 
 x-node: &node
-  image: ${QUORATE_IMAGE:-quorate:0.12.0}
+  image: ${QUORATE_IMAGE:-quorate:0.13.0}
   init: true
   read_only: true
   cap_drop: [ALL]

@@ -5,13 +5,14 @@
 // on, a second backup reads those locks from a snapshot, and the cluster's member table has a cancelled replacement.
 // From level 7 on, there is a differential backup with its base, and a narrowed context. From level 8 on, there are
 // first attempts of fenced writes. From level 10 on, there are keys that a client has updated with conditions.
+// From level 11 on, one of those updates is a retry, and a bucket has a quota.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { numberedKeyOf } from '../../src/dynamo/coordinator/write/idempotency.ts'
 import { narrowedContexts } from '../../src/support/narrowed-context.ts'
-import { Cluster } from '../harness/cluster.ts'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../harness/cluster.ts'
 import { type Answer, type CallOptions, jsonBody, kvPath } from '../harness/http-client.ts'
 import type { PortPair } from '../harness/ports.ts'
 import { until } from '../harness/waiting.ts'
@@ -149,7 +150,8 @@ export async function storageStats(cluster: Cluster, index: number): Promise<Sto
 
 /** Writes `<name>.tar.gz`, `<name>.json`, `<name>.standby.tar.gz` and the backups `<name>[.<kind>].backup`. */
 export async function recordFixture(kind: FixtureKind, main: string, folder: string): Promise<void> {
-  await using cluster = await Cluster.prepare({ ...kind, main, addressOf })
+  const args = [...kind.args, ...SLOW_FAILURE_DETECTION]
+  await using cluster = await Cluster.prepare({ ...kind, args, main, addressOf })
   const fixture = await new Recorder(cluster).record(kind, join(folder, kind.name))
   archive(cluster, join(folder, `${kind.name}.tar.gz`))
   writeFileSync(join(folder, `${kind.name}.json`), `${JSON.stringify(fixture, null, 2)}\n`)
@@ -208,6 +210,7 @@ class Recorder {
       ...(this.#hasModes && MODE_BUCKETS),
       ...(hasFeeds && { ...DISK_BUCKETS, [FOLLOWED]: FOLLOWED_SETTINGS }),
       ...(hasLocks && { [LOCKED]: LOCKED_SETTINGS }),
+      ...(this.#level >= 11 && { limited: { conflict: 'lww', quotaBytes: '1GiB' } }),
     })) {
       const headers = { 'content-type': 'application/json' }
       const body = JSON.stringify({
@@ -342,6 +345,8 @@ class Recorder {
 
     if (this.#level >= 10) for (const bucket of ['samples', 'latest']) await this.#update(at('updated', bucket))
 
+    if (this.#level >= 11) await this.#put(at('counted', 'limited'), 'within the quota')
+
     for (const value of ['loses', 'wins']) await this.#put(at('lww', 'latest'), value)
     await this.#put(at('lease', 'leases'), 'held')
     if (prefix !== 'hinted') await this.#put(at('pair', 'pairs'), 'twice', { 'quorate-w': 'all' })
@@ -353,13 +358,15 @@ class Recorder {
     this.#retries.push(...retries)
   }
 
-  /** Writes as the client's `update` does, which leaves a token tombstone for each value that it replaces. */
+  /** Writes as the client's `update` does. From level 11 on, only a value that a retry has sent leaves a token tombstone. */
   async #update(path: string): Promise<void> {
     let condition: Record<string, string> = { 'if-none-match': '*' }
     for (let number = 1; number <= 3; number++) {
       const idempotencyKey = numberedKeyOf({ client: 'fedcba9876543210', number, floor: number })
       const headers = { ...condition, 'quorate-context': 'latest', 'idempotency-key': idempotencyKey }
       const answer = await this.#put(path, String(number), headers)
+      if (this.#level >= 11 && number === 2)
+        await this.#put(path, String(number), { ...headers, 'quorate-retry-age': '1s' })
       condition = { 'if-match': answer.headers['etag'] ?? '' }
     }
   }

@@ -5,6 +5,7 @@ import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { readArguments, refuse } from '../support/command-line.ts'
 import { recordArchiveFixture } from './archive-fixture.ts'
+import { recordCancellationFixture } from './cancellation-fixture.ts'
 import { recordJoinFixture, recordReplacementFixture } from './change-fixtures.ts'
 import { checkOut, featureLevelOf, resolveCommit, whyUnavailable } from './checkout.ts'
 import { FIXTURE_KINDS, recordFixture } from './fixture.ts'
@@ -53,6 +54,7 @@ const RECORDERS: readonly Recorder[] = [
   { name: 'loss', featureLevelMin: 6, record: recordLossFixture },
   { name: 'placement', featureLevelMin: 9, record: recordPlacementFixture },
   { name: 'archive', featureLevelMin: 11, record: recordArchiveFixture },
+  { name: 'cancellation', featureLevelMin: 11, record: recordCancellationFixture },
 ]
 
 const USAGE = `node scripts/release/record.ts <version> <commit>

@@ -7,7 +7,7 @@
 
 services:
   node:
-    image: ${QUORATE_IMAGE:-quorate:0.12.0}
+    image: ${QUORATE_IMAGE:-quorate:0.13.0}
     # With an init, a signal stops the node even before it has installed its handlers.
     init: true
     read_only: true

@@ -60,6 +60,8 @@ export async function probeModes(probe: NodeProbe): Promise<void> {
   await send('put an encoded value', 'PUT /v1/kv/lww/gzip', { 'content-encoding': 'gzip' }, gzipSync('value'))
   const inAnHour = new Date(Date.now() + 3_600_000).toISOString()
   await send('put with an expiry', 'PUT /v1/kv/lww/expiring', { 'quorate-expires': inAnHour }, 'value')
+  const keeping = { 'quorate-ttl': 'keep', 'quorate-context': 'latest' }
+  await send('put and keep the expiry', 'PUT /v1/kv/lww/expiring', keeping, 'value')
   await send('get a range', 'GET /v1/kv/lww/gzip', { range: 'bytes=0-1' })
   await send('get a range beyond the end', 'GET /v1/kv/lww/gzip', { range: 'bytes=999-' })
   for (const value of ['a', 'b']) await send('put one of two siblings', 'PUT /v1/kv/sessions/two', {}, value)
@@ -100,6 +102,7 @@ export async function probeModeCommands(probe: NodeProbe, folder: string): Promi
     'callers --json',
     'hints --json',
     'bucket --all --json',
+    'bucket --json',
     'export --bucket lww $EXPORT --json',
     'import $EXPORT --bucket imported --json',
     'backup $BACKUP --bucket lww --bucket set --json',

@@ -82,6 +82,8 @@ const COMMANDS = [
   'token list --auth-file $FILE --json',
   'token revoke app --auth-file $FILE --json',
   'token revoke nobody --auth-file $FILE',
+  'token create --auth-file $FILE --name tenant --scope write:acme --rate 5000 --json',
+  'token list --auth-file $FILE --json',
 ]
 
 export async function observeOffline(facts: Facts, main: string): Promise<void> {

@@ -88,6 +88,10 @@ export class NodeProbe {
     return answer
   }
 
+  withFacts(facts: Facts): NodeProbe {
+    return new NodeProbe(facts, this.#http, this.#node)
+  }
+
   get(path: string): Promise<Answer> {
     return this.request(`GET ${path}`, `GET ${path}`)
   }

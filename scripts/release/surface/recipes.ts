@@ -45,7 +45,6 @@ export async function probeRecipes(probe: NodeProbe, folder: string): Promise<vo
     'restore $BACKUP --bucket tenants --into tenants-restored --json',
     'bucket tenants-moved conflict=lww n=2 --json',
   )
-  // A release without standbys refuses this, and needs none.
   await probe.request('make a standby', 'PUT /v1/buckets/tenants-moved', { json: { standby: true } })
   await run(
     'mirror --bucket tenants --into tenants-moved --once --json',

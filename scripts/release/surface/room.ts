@@ -25,6 +25,9 @@ export async function observeSmallCluster(facts: Facts, main: string): Promise<v
   const planning = findings.filter(({ code }) => code === 'too-few-members' || code === 'doubtful-zones')
   facts.addJson('http', 'the findings of a small cluster ->', planning)
 
+  await probe.command('cluster ok-to-stop --wait --json')
+  await probe.command('cluster ok-to-stop --wait --allow-outage --json')
+
   const member = `/v1/cluster/members/${large.name}`
   await probe.request('plan without room', 'POST /v1/cluster/plan', { json: { leave: [large.name] } })
   await probe.request('leave without room', 'POST /v1/cluster/leave')

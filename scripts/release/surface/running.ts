@@ -5,6 +5,7 @@ import { Cluster } from '../../harness/cluster.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
 import { until } from '../../harness/waiting.ts'
 import { probeCancellation, probeRepairSwitches } from './administration.ts'
+import { probeArchive } from './archives.ts'
 import { probeCopies, probeHedgedWrites } from './copies.ts'
 import type { Facts } from './facts.ts'
 import { probeConditionsAndParameters, probeFencedWrites } from './fences.ts'
@@ -18,6 +19,7 @@ import { NodeProbe } from './probe.ts'
 import { probeClocksAndCombinedWrites, probeRecipes } from './recipes.ts'
 import { probeRedis, probeSentinel } from './redis.ts'
 import { probeAdministration, probeClientCommands, probeKeys, probeOtherNames } from './requests.ts'
+import { probeQuota, probeStandby } from './restrictions.ts'
 import { observeSmallCluster } from './room.ts'
 import { probeSnapshots, probeSnapshotsWithoutQuorum } from './snapshots.ts'
 import { probeRecovery, probeTransactions } from './transactions.ts'
@@ -75,6 +77,9 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   await probeFencedWrites(probe)
   await probeConditionsAndParameters(probe)
   await probeOtherNames(probe)
+  await probeStandby(probe)
+  await probeQuota(probe)
+  await probeArchive(probe, cluster.folder)
   await observeClientOptions(facts, main, first.url)
   await observeStatus()
 

@@ -54,8 +54,7 @@ test('the commands of each release work against a node of the other', { timeout:
     [newer, older],
     [older, newer],
   ] as const) {
-    // The release has no standbys.
-    await home.configure('mirrored', { conflict: 'atomic', ...(home === newer && { standby: true }) })
+    await home.configure('mirrored', { conflict: 'atomic', standby: true })
     const variables: Readonly<Record<string, string>> = {
       $HOME: home.node(0).url,
       $THERE: there.node(0).url,

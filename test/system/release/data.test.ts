@@ -14,6 +14,7 @@ import {
   type Recording,
   storageStats,
 } from '../../../scripts/release/fixture.ts'
+import { CONTESTED_PATH, FAILED, PASSED } from '../../../scripts/release/cancellation-fixture.ts'
 import { type ChangeFixture, DEAD, NEWCOMER, pathsIn } from '../../../scripts/release/change-fixtures.ts'
 import { follow, FOLLOWED, mirrorOnce } from '../../../scripts/release/follower-samples.ts'
 import { LOCKED } from '../../../scripts/release/lock-samples.ts'
@@ -194,8 +195,11 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (name, fi
       test('a mirror continues from the state in its standby', async () => {
         await using standby = await unpack({ ...fixture, nodes: 1 }, archive.replace(/tar\.gz$/, 'standby.$&'), HOUR_MS)
         await standby.startNodes(standby.nodes)
-        // The upgrade step for a target of release 0.11.0 or earlier.
-        await standby.configure(FOLLOWED, { standby: true })
+        // A target from before feature level 11 needs this upgrade step.
+        const { featureLevel } = releaseOf(name.split(' ').at(-1))
+        if (featureLevel < 11) await standby.configure(FOLLOWED, { standby: true })
+        const refused = await standby.http.call(standby.node(0).url, 'PUT', kvPath(FOLLOWED, 'own'), { body: 'own' })
+        expect(JSON.parse(refused.body.toString())).toMatchObject({ code: 'standby' })
         const { status, stdout } = await mirrorOnce(cluster, standby, { NODE_OPTIONS: clockFlag(fixture, HOUR_MS) })
         expect(status, stdout).toBe(0)
         expect(JSON.parse(stdout)).toMatchObject({ written: 2, deleted: 1, unchanged: 0 })
@@ -606,5 +610,22 @@ test.each(sampled.filter(({ featureLevel }) => featureLevel >= 9))(
       expect(await cluster.json(node, '/v1/ring')).toMatchObject(fixture.ring)
       expect(await cluster.json(node, '/v1/cluster')).toMatchObject({ members: fixture.members, change: null })
     }
+  },
+)
+
+test.each(sampled.filter(({ featureLevel }) => featureLevel >= 11))(
+  'a conditional write that $version has cancelled does not return as a sibling',
+  { timeout: 2 * WITHIN_MS },
+  async ({ commit }) => {
+    const [fixture, archive] = fixtureOf<Recording>(commit, 'cancellation')
+    await using cluster = await unpack(fixture, archive, HOUR_MS)
+    const stranded = cluster.node(0)
+    const read = async (headers: Readonly<Record<string, string>>) =>
+      (await cluster.http.call(stranded.url, 'GET', CONTESTED_PATH, { headers })).body.toString()
+    await cluster.startNodes([stranded])
+    expect(await read({ 'quorate-r': '1' })).toBe(FAILED)
+    await cluster.startNodes(cluster.nodes.slice(1))
+    await cluster.whole(WITHIN_MS)
+    expect(await read(EVERY_PRIMARY)).toBe(PASSED)
   },
 )

@@ -105,7 +105,7 @@ describe.for(TOO_OLD)('a cluster of $version', { timeout: 5 * WITHIN_MS }, ({ co
       if (why !== null) skip(why)
       using old = checkOut(commit)
       using checkouts = new DisposableStack()
-      const stages = STAGES.filter((stage) => stage.commit !== commit).map((stage) =>
+      const stages = STAGES.slice(STAGES.findIndex((stage) => stage.commit === commit) + 1).map((stage) =>
         checkouts.use(checkOut(stage.commit)),
       )
       await using cluster = await Cluster.start({ nodes: 3, main: old.main, args: ARGS })
