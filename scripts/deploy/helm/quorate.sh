@@ -17,11 +17,8 @@ admin() {
 }
 
 # ready [--allow-outage]: waits until the next pod may be stopped. Without the option, it fails if a stop would take keys below their
-# quorum. The command in a pod of 0.11.0 neither checks that nor knows the option.
+# quorum.
 ready() {
-  local help
-  help=$(admin cluster ok-to-stop --help) || return
-  [[ $help == *--allow-outage* ]] || set --
   admin cluster ok-to-stop --wait "$@"
 }
 

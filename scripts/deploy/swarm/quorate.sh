@@ -88,12 +88,7 @@ settled() {
 # Without the option, it fails if a stop would take keys below their quorum. The image's health check cannot ask for this instead,
 # because Swarm hides an unhealthy node from its peers.
 ready() {
-  local image
-  if image=$(_quorate_checking_image); then
-    QUORATE_IMAGE=$image quorate cluster ok-to-stop --wait "$@" </dev/null
-  else
-    quorate cluster ok-to-stop --wait </dev/null
-  fi
+  quorate cluster ok-to-stop --wait "$@" </dev/null
 }
 
 # redeploy [--allow-outage] [OPTION…]: waits until the cluster is `ready`. It then applies the stack file and the exported settings to
@@ -204,18 +199,6 @@ _quorate_final_state() {
     state=$(docker service inspect -f '{{if .UpdateStatus}}{{.UpdateStatus.State}}{{else}}completed{{end}}' "quorate-$1_node") || return
   done
   echo "$state"
-}
-
-# Prints an image whose `ok-to-stop` checks quorums, and fails if there is none. That of 0.11.0 does not, but in a rollback a zone runs
-# a later image, or has it as its previous one.
-_quorate_checking_image() {
-  local zone image images=${QUORATE_IMAGE:?export it first}
-  local format='{{.Spec.TaskTemplate.ContainerSpec.Image}} {{with .PreviousSpec}}{{.TaskTemplate.ContainerSpec.Image}}{{end}}'
-  for zone in ${QUORATE_ZONES:-a b c}; do images+=" $(docker service inspect -f "$format" "quorate-${zone}_node" 2>/dev/null || :)"; done
-  for image in $images; do
-    [[ $(docker run --rm --network none "$image" cluster ok-to-stop --help </dev/null) != *--allow-outage* ]] || { echo "$image" && return; }
-  done
-  return 1
 }
 
 # Swarm appends the digest to an image that it has resolved.

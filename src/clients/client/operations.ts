@@ -35,7 +35,7 @@ export interface Operation {
   /** Whether the expiry was read from a node, and so is not on the client's clock. */
   readonly isExpiryKept?: boolean | undefined
   /** Sends a TTL of `keep` in place of that expiry (`keys/kept-expiry.ts`). */
-  keepsTtl?: boolean | undefined
+  readonly keepsTtl?: boolean | undefined
   /** The key that makes retries count once. An atomic or conditional write without one gets a generated key. */
   idempotencyKey?: string | undefined
   /** If set, an idempotency key is generated in a bucket of any mode. */

@@ -258,7 +258,7 @@ export class KeyWriter<State> {
 
   /** Builds the version that holds the draft, and allocates the dot that `carrier` has peeked at. */
   #versionOf(draft: Draft<State>, known: KeyState, { timestamp }: Carrier, partition: PartitionId): Version {
-    const { state, exists, expiresAtMs, removedAtMs } = draft
+    const { state, exists, expiresAtMs, removedAtMs, renewedAtMs } = draft
     const bytes = this.kind.encode(state)
     // A state that was built after an expiry lacks the expired elements, so it counts as having removals. They need not be
     // kept beyond its own expiry.
@@ -266,8 +266,6 @@ export class KeyWriter<State> {
     const areRemovalsLikely = removedAtMs > 0 || followsExpiry
     const hasRemovals = this.kind.hasRemovals(state, areRemovalsLikely)
     const storedRemovedAtMs = hasRemovals ? Math.max(1, removedAtMs) : 0
-    // A member that cannot record its renewals would lose against every recorded one.
-    const renewedAtMs = this.#deps.featureLevels.allSupport('renewalTimes') ? draft.renewedAtMs : 0
     return {
       dot: this.#deps.dotAllocator.next(partition),
       timestamp,

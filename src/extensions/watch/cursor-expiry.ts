@@ -31,9 +31,6 @@ interface Query {
   readonly timeoutMs: number
 }
 
-/** What the members have reported. `answered` also counts those below feature level 10, which report no history. */
-type Reports = Members & { readonly answered: number }
-
 /** More than the sum of all members' generations, so that a new layout outweighs them in `Members.version`. */
 const LAYOUT_WEIGHT = 2 ** 24
 
@@ -55,7 +52,7 @@ export async function askAllMembers(
 }
 
 /** Sums up the reports. A member answers only if it agrees with `view` on all storages, including its own. */
-export function membersOf(deps: ExpiryDeps, view: ClusterView, tables: ReadonlyMap<string, ClockTable>): Reports {
+export function membersOf(deps: ExpiryDeps, view: ClusterView, tables: ReadonlyMap<string, ClockTable>): Members {
   const storages = new Set<string>()
   const histories = new Map<string, readonly RunPosition[]>()
   for (const member of view.ring.members) {
@@ -65,7 +62,7 @@ export function membersOf(deps: ExpiryDeps, view: ClusterView, tables: ReadonlyM
     if (runs) histories.set(storage, runs)
   }
   const generations = deps.memberTable()?.members.reduce((sum, { generation }) => sum + generation, 0) ?? 0
-  return { version: view.ring.layoutCount * LAYOUT_WEIGHT + generations, storages, histories, answered: tables.size }
+  return { version: view.ring.layoutCount * LAYOUT_WEIGHT + generations, storages, histories }
 }
 
 /** Why the consumer cannot continue from a cursor with these watermarks, or null if it can. */
@@ -73,13 +70,13 @@ export function refusalOf(
   deps: ExpiryDeps,
   { view, stored }: Query,
   watermarks: Watermarks,
-  members: Reports,
+  members: Members,
   isTooOld: boolean,
 ): Refusal | null {
   const { intact, undone, unchecked } = checkWatermarks(watermarks, members)
   const { size, scan } = feedQuorumsOf(view, stored)
   // A node that is alone may be the only old copy, which its peers will refuse. The cursor is then still good.
-  if (undone > 0 && members.answered === 1 && size > 1)
+  if (undone > 0 && members.histories.size === 1 && size > 1)
     return {
       type: 'not-serving',
       detail: 'the cursor is newer than this node’s data, and no other member has answered',

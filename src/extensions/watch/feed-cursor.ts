@@ -9,8 +9,7 @@
 // Invariant: a dot joins the cursor only after every key of its partition has been examined on a replica that had the
 // dot.
 //
-// The cursor's watermarks (`rollbacks.ts`) follow the rest of its text after a dot. A node below feature level 10 stops
-// reading where the first part's compressed stream ends, so it can continue from every cursor.
+// The cursor's watermarks (`rollbacks.ts`) follow the rest of its text after a dot.
 
 import { deflateSync, inflateSync } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'

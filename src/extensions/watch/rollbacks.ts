@@ -27,7 +27,7 @@ export interface Watermarks {
   readonly marks: readonly Watermark[]
 }
 
-/** The watermarks of a new consumer, and of a cursor from a node below feature level 10. */
+/** The watermarks of a new consumer, and of a cursor that a release before 0.11.0 gave out. */
 export const NO_WATERMARKS: Watermarks = { membersVersion: 0, marks: [] }
 
 /** The members as this node knows them, and what they have just reported. */

@@ -41,7 +41,7 @@ interface NodeHandlerDeps {
 
 /** Registers the requests with which the reports in `status/` poll the members. */
 export function registerReportHandlers(requests: PeerRequests, deps: ReportHandlerDeps): void {
-  const { options, lifecycle, clusterViewCache, featureLevels, repairScheduler, experiments, doubtfulSettings } = deps
+  const { options, lifecycle, clusterViewCache, repairScheduler, experiments, doubtfulSettings } = deps
   const { tokenComparison, vitals, callers } = deps
   const nowMs = (): number => msFromHybrid(lifecycle.hybrid.read(options.clock.now()))
   requests.registerGuarded('buckets', () => bucketsForPeer(deps))
@@ -63,10 +63,7 @@ export function registerReportHandlers(requests: PeerRequests, deps: ReportHandl
     if (clusterViewCache.current() === null) return requests.refuse('not-serving')
     return vitals(withRefused)
   })
-  requests.register('callers', (from) => {
-    const isKnown = featureLevels.supports(from.name, 'refusedCallers')
-    return { type: 'callers', callers: isKnown ? callers() : callers().map(({ refused: _refused, ...load }) => load) }
-  })
+  requests.register('callers', () => ({ type: 'callers', callers: callers() }))
   requests.register('tokens', () => ({ type: 'tokens', ...tokenComparison.own }))
 }
 

@@ -33,7 +33,10 @@ export const BUCKETS = {
 }
 export type BucketsReply = Message<'buckets', typeof BUCKETS.reply>
 
-/** Asks how much the receiver holds of a bucket, by its plain name. */
+/**
+ * Asks how much the receiver holds of a bucket, by its plain name. Only release 0.12.0 sends it, to a member whose level
+ * it does not know.
+ */
 export const SIZE = {
   request: { bucket: BUCKET },
   reply: {

@@ -38,7 +38,7 @@ export interface TurnRequest {
   readonly holdMs: number
   /** How long to wait if another writer has the turn. */
   readonly waitMs: number
-  /** Asks for `TurnNotes`. Needs feature level 11. */
+  /** Asks for `TurnNotes`. */
   readonly claim?: TurnClaim | undefined
 }
 

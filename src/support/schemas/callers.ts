@@ -1,7 +1,7 @@
 // The report of the cluster's heaviest callers.
 
 import { Type } from 'typebox'
-import { count, number, optional, orNull, rows, type Shape, text, texts } from './parts.ts'
+import { count, number, orNull, rows, type Shape, text, texts } from './parts.ts'
 
 export const CallersJson = Type.Object({
   callers: rows(
@@ -14,7 +14,7 @@ export const CallersJson = Type.Object({
       bucket: text(),
       operationsPerSecond: number('Each operation of a batch or a transaction counts.'),
       bytesPerSecond: count('The values that were written or read, and the keys that were listed.'),
-      refusedPerSecond: optional(number('The requests that were refused for the token’s rate.')),
+      refusedPerSecond: number('The requests that were refused for the token’s rate.'),
       share: number(
         'Its part of the estimated cost of all callers, from 0 to 1. A read, a listed key and 4 KiB cost the same, and writes three times as much.',
       ),

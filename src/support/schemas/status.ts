@@ -378,11 +378,9 @@ export const OverviewJson = Type.Object({
   dev: flag('Whether that node serves the routes under /v1/dev.'),
   latencyBounds: listOf(number(), 'Upper bounds in seconds, ascending.'),
   cluster: ClusterJson,
-  buckets: optional(
-    rows(
-      { name: text(), settings: Type.Object({ n: integer(), r: levelJson, w: levelJson, conflict: text() }) },
-      'All configured buckets, with the settings that decide their quorums.',
-    ),
+  buckets: rows(
+    { name: text(), settings: Type.Object({ n: integer(), r: levelJson, w: levelJson, conflict: text() }) },
+    'All configured buckets, with the settings that decide their quorums.',
   ),
   reports: rows({
     name: text(),

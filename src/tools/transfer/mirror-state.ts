@@ -6,7 +6,7 @@
 
 import { hash } from 'node:crypto'
 import { bucketPath, kvPath } from '../../clients/client/transport/http.ts'
-import { generationOfEpoch, standbyEpochOf } from '../../core/membership/standby.ts'
+import { standbyEpochOf } from '../../core/membership/standby.ts'
 import { type Answer, expectSuccess } from '../command/answers.ts'
 import { flagAt, jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
 import { listPages, readResults } from './bucket-reader.ts'
@@ -116,8 +116,7 @@ export class StateStore {
   }
 
   async save(state: MirrorState): Promise<void> {
-    // The command of release 0.11.0 needs the generation, to notice a deleted target after a rollback.
-    const bytes = Buffer.from(JSON.stringify({ ...state, generation: generationOfEpoch(state.epoch) }))
+    const bytes = Buffer.from(JSON.stringify(state))
     while (!(await (bytes.length <= this.#partBytes ? this.#put(this.#key, bytes) : this.#putParts(bytes))))
       this.#partBytes = Math.max(PART_BYTES.min, Math.min(this.#partBytes, bytes.length) >> 1)
   }

@@ -66,9 +66,7 @@ export async function standbyStateOf(
   const others = nodes === 'all' ? await connection.askEach(bucketPath(bucket)) : []
   const latest = [first, ...others].map(stateIn).reduce((a, b) => (b.epoch > a.epoch ? b : a))
   if (latest.epoch >= 0) return latest
-  throw new CommandError(
-    'the mirror needs the header Quorate-Standby-Epoch; upgrade all members of this cluster, and let your proxy pass it on',
-  )
+  throw new CommandError('the mirror needs the header Quorate-Standby-Epoch; let your proxy pass it on')
 }
 
 /** Returns the bucket's standby epoch. Throws unless it is a standby. */

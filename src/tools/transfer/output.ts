@@ -34,8 +34,6 @@ export interface Output extends AsyncDisposable {
 }
 
 const CHECKPOINT_INTERVAL_MS = 1000
-/** Release 0.10.0 appends this to the job of a checkpoint within a snapshot. */
-const SNAPSHOT_JOB_SUFFIX = ' with a snapshot'
 
 /** The files that an output to `path` may replace or remove. */
 export function filesWrittenFor(path: string): string[] {
@@ -135,8 +133,7 @@ class PartialFile implements Output {
       new CommandError(`cannot resume ${quote(this.partialPath)}: ${why}; leave out --resume to start again`)
     const checkpoint = jsonObject(parseJson(saved))
     const bytes = numberAt(checkpoint, 'bytes') ?? 0
-    const job = textAt(checkpoint, 'job')
-    if (bytes > 0 && job !== this.#job && job !== this.#job + SNAPSHOT_JOB_SUFFIX)
+    if (bytes > 0 && textAt(checkpoint, 'job') !== this.#job)
       throw refuse('it was started on another cluster, or with other options')
     const start = { start: 0, end: Math.max(0, bytes - 1), autoClose: false }
     if (bytes > 0) for await (const chunk of this.#handle.createReadStream(start)) this.#hash.update(chunk as Buffer)

@@ -116,41 +116,35 @@ test('a transaction with keepTtl keeps a touch that came after its read', async 
   expect(await bucket.getEntry('k')).toMatchObject({ value: 1, expiresAt: null })
 })
 
-describe('with a node that refuses keep', () => {
-  const receipt = RECEIPT.replace('strict', 'linearizable')
+describe('an update that merges siblings', () => {
   const expires = '2100-01-01T00:00:00.000Z'
-  const read = {
-    status: 200,
-    headers: { 'quorate-receipt': receipt, etag: '"1"', 'quorate-expires': expires },
-    body: 1,
-  }
-  const unknownTtl = problem(400, 'bad-header')
+  const read = { status: 200, headers: { 'quorate-receipt': RECEIPT, 'quorate-expires': expires }, body: 1 }
   const passed = problem(400, 'bad-request', { invalid: 'expiry' })
 
   async function updating(...replies: Parameters<typeof stubNode>) {
     const node = await stubNode(...replies)
-    node.settings = { n: 1, conflict: 'atomic' }
+    node.settings = { n: 1, conflict: 'siblings' }
     await using db = createClient(node.url, { discover: false, timeout: '30s' })
     const change = vi.fn((count: number = 0) => count + 1)
-    const [outcome] = await Promise.allSettled([db.bucket<number>('b').update('k', change)])
+    const bucket = db.bucket<number>('b', { merge: (values) => Math.max(...values) })
+    const [outcome] = await Promise.allSettled([bucket.update('k', change)])
     return { outcome, runs: change.mock.calls.length, sent: node.received.map(({ headers }) => headers) }
   }
 
-  test('an update sends the expiry of its read, and repeats a write in doubt once that has passed', async () => {
-    const stored = { status: 204, headers: { 'quorate-receipt': receipt } }
-    const { outcome, runs, sent } = await updating(read, unknownTtl, 'reset', passed, stored)
+  test('sends the expiry of its read, and repeats a write in doubt once that has passed', async () => {
+    const stored = { status: 204, headers: { 'quorate-receipt': RECEIPT } }
+    const { outcome, runs, sent } = await updating(read, 'reset', passed, stored)
     expect([outcome, runs]).toEqual([{ status: 'fulfilled', value: 2 }, 1])
     const writes = sent.slice(1)
     const expiries = writes.map((headers) => headers['quorate-ttl'] ?? headers['quorate-expires'])
-    expect(expiries).toEqual(['keep', expires, expires, '0.001'])
-    expect(writes[3]).toMatchObject({ 'if-match': '"1"', 'idempotency-key': writes[1]?.['idempotency-key'] })
+    expect(expiries).toEqual([expires, expires, '0.001'])
   })
 
   test.for([
     ['names the expiry', 2, passed, 'forbidden'],
-    ['has another cause', 1, unknownTtl, 'bad-header'],
-  ] as const)('after a refusal that %s, the function has run %i times', async ([, runs, refusal, code]) => {
-    const result = await updating(read, unknownTtl, refusal, read, problem(403, 'forbidden'))
+    ['has another cause', 1, problem(400, 'bad-header'), 'bad-header'],
+  ] as const)('after a refusal that %s, has run its function %i times', async ([, runs, refusal, code]) => {
+    const result = await updating(read, refusal, read, problem(403, 'forbidden'))
     expect(result).toMatchObject({ outcome: { reason: { code } }, runs })
   })
 })

@@ -363,20 +363,6 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await press(page, 'Let my change replace it')
     await save()
     expect(await daysLeft('kv/carts/renewed')).toBe(7)
-
-    // This is the answer of a member of 0.11.0.
-    await using _route = await page.route('**/v1/kv/lww/older*', (route) =>
-      route.request().headers()['quorate-ttl'] === 'keep'
-        ? route.fulfill({ status: 400, json: { code: 'bad-header', detail: 'quorate-ttl must be from 1 ms' } })
-        : route.fallback(),
-    )
-    await configure('lww', { conflict: 'lww' })
-    await api('PUT', 'kv/lww/older?ttl=1h', 'old')
-    await open('lww', 'older')
-    await press(page, 'Edit')
-    await api('POST', 'kv/lww/older/touch?ttl=7d')
-    await save()
-    expect(await daysLeft('kv/lww/older')).toBe(7)
   })
 
   test('a file brings its own content type, and an undo brings the earlier one back', async () => {

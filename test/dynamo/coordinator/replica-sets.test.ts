@@ -38,7 +38,6 @@ const scene = fc.record({
   r: fc.constantFrom(1, 2, 2, 3),
   eviction: fc.boolean(),
   isSalvage: fc.constantFrom(false, false, true),
-  hasShortScans: fc.boolean(),
   limit: fc.constantFrom(5, 40, 100),
 })
 type Scene = typeof scene extends fc.Arbitrary<infer T> ? T : never
@@ -90,7 +89,6 @@ async function run(given: Scene, ring: Ring, sharesTallies: boolean) {
     isSalvage,
     isForDeletion: false,
     sharesTallies,
-    hasShortScans: sharesTallies && given.hasShortScans,
     wantsLines: false,
     halfTimeAt: 500,
     slow: new Set<string>(),

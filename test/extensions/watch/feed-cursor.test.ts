@@ -1,6 +1,5 @@
 // The encoding of a cursor, and how large a cursor may become when it is decoded.
 
-import { inflateSync } from 'node:zlib'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -27,18 +26,16 @@ function sentBack(cursor: FeedCursor): ReturnType<typeof decodeCursor> {
   return decodeCursor(encodeCursor(cursor, identity), identity)
 }
 
-test('watermarks come back unchanged or not at all, and an older node reads the cursor without them', () => {
+test('watermarks come back unchanged or not at all', () => {
   const identity = { question: ['kitchen'], source: ['cluster'], partitions: 3 }
   const marks = [{ storage: '0123456789ab', run: '00112233445566ff', number: 7, lsn: 2 ** 40 }]
   const watermarks = { membersVersion: 5, marks }
-  const inflated = (text: string): Buffer => inflateSync(Buffer.from(text, 'base64url'))
   // The lengths differ, so that the first part ends at each place in a group of base64.
   for (let actors = 1; actors <= 12; actors++) {
     const plain = cursorOf(3, actors, 1)
     const text = encodeCursor({ ...plain, watermarks }, identity)
     expect(decodeCursor(text, identity)).toMatchObject({ watermarks })
     expect(decodeCursor(text.slice(0, -2), identity)).toBe('bad-cursor')
-    expect(inflated(text)).toEqual(inflated(encodeCursor(plain, identity)))
   }
 })
 

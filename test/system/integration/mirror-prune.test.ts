@@ -112,7 +112,7 @@ test.for([
   const { target, once } = await afterDelete()
   const positions = to.bucket<object>('quorate-mirror', { codec: 'json' })
   const [head] = await Array.fromAsync(positions.keys({ prefix: `${target}/` }))
-  await positions.update(head!, (state) => ({ ...state, epoch: undefined }))
+  await positions.update(head!, (state) => ({ ...state, epoch: undefined, generation: 0 }))
   for (const standby of changes) await to.createBucket(target, { standby })
   expect(await once()).toMatchObject(result)
 })

@@ -41,7 +41,7 @@ test('this version runs beside the latest release and no older one', () => {
 })
 
 test('no feature is checked that every peer has', () => {
-  const alwaysTrue = Object.entries(LEVEL_OF).filter(([, level]) => level <= FEATURE_LEVEL_MIN)
+  const alwaysTrue = Object.entries<number>(LEVEL_OF).filter(([, level]) => level <= FEATURE_LEVEL_MIN)
   expect(alwaysTrue, 'delete these with their checks').toEqual([])
 })
 

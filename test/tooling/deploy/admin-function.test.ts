@@ -27,13 +27,11 @@ test.each([
 })
 
 test.each([
-  ['refuses an outage before it changes anything', '', true, 1, ''],
-  ['takes all releases if the outage is allowed', '--allow-outage', true, 0, 'create\na\nb\n'],
-  ['does not pass --allow-outage to a pod that lacks it', '--allow-outage', false, 0, 'create\na\nb\n'],
-])('use_secret %s', (_, option, checksQuorums, status, stdout) => {
-  const [help, passing] = checksQuorums ? ['--allow-outage', '--wait --allow-outage'] : ['--wait', '--wait']
+  ['refuses an outage before it changes anything', '', 1, ''],
+  ['takes all releases if the outage is allowed', '--allow-outage', 0, 'create\na\nb\n'],
+])('use_secret %s', (_, option, status, stdout) => {
   const script = `source '${FUNCTIONS}'
-    admin() { if [[ $3 == --help ]]; then echo ${help}; else [[ \${*:3} == '${passing}' ]]; fi; }
+    admin() { [[ \${*:3} == '--wait --allow-outage' ]]; }
     openssl() { :; }
     kubectl() { echo "$1"; }
     deploy() { echo "$1"; }

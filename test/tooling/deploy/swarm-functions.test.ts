@@ -17,7 +17,7 @@ const CLUSTER = JSON.stringify({ name: 'b', members: MEMBERS.map((name) => ({ na
 /**
  * The first $FAILURES changes fail with $ERROR. An update of the service $ROLLS_BACK keeps its old image.
  * If $CHECK is set, `ok-to-stop` is recorded with its image, and exits with it. If $OUTAGE is set, it fails without
- * `--allow-outage`, which the images that match $LACKS_OPTION do not know. It also fails once the file `broken` exists.
+ * `--allow-outage`. It also fails once the file `broken` exists.
  */
 const FAKE_DOCKER = String.raw`
   set -euo pipefail
@@ -32,11 +32,9 @@ const FAKE_DOCKER = String.raw`
     case "$*" in
       run*'cluster --json') echo "$CLUSTER" ;;
       run*' cluster '[lr]*) sed 's/.* cluster //' <<<"$*" >>changes ;;
-      run*' ok-to-stop --help') [[ $* =~ \ ($LACKS_OPTION)[@\ ] ]] || echo --allow-outage ;;
       run*' ok-to-stop --wait'*)
         [[ -z $CHECK ]] || sed 's/ cluster .*//' <<<"$*" | tail -1 >>changes
-        if [[ $* =~ \ ($LACKS_OPTION)[@\ ] ]]; then [[ $last == --wait ]] || return 2
-        elif [[ -n $OUTAGE && $last == --wait ]]; then return 1; fi
+        [[ -z $OUTAGE || $last != --wait ]] || return 1
         [[ ! -e broken ]] || return 1
         return $((CHECK)) ;;
       run*quorate-backups*) echo "$*" >>changes ;;
@@ -68,7 +66,7 @@ function run(commands: string, settings: Readonly<Record<string, string>> = {}):
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-swarm-'))
   onTestFinished(() => rmSync(cwd, { recursive: true }))
   const defaults = { FUNCTIONS, CLUSTER, QUORATE_IMAGE: 'new', FAILURES: '0', ERROR: OUT_OF_SEQUENCE, ROLLS_BACK: '' }
-  const env = { PATH: process.env['PATH'], CHECK: '', OUTAGE: '', LACKS_OPTION: 'no-image', ...defaults, ...settings }
+  const env = { PATH: process.env['PATH'], CHECK: '', OUTAGE: '', ...defaults, ...settings }
   const { status, stderr } = spawnSync('bash', ['--norc', '-c', FAKE_DOCKER + commands], { cwd, env, encoding: 'utf8' })
   const changes = readFileSync(join(cwd, 'changes'), 'utf8').split('\n').filter(Boolean)
   return { status, stderr, changes, targets: changes.map((line) => line.split(' ').at(-1)) }
@@ -103,13 +101,6 @@ test.each(['upgrade', 'redeploy'])('%s refuses an outage before its first stop, 
   const allowed = run(`${command} --allow-outage --quiet`, { OUTAGE: 'yes' })
   expect(allowed).toMatchObject({ status: 0, changes: Array(3).fill(expect.stringContaining(' --quiet ')) })
   expect(allowed.changes.join()).not.toContain('--allow-outage')
-})
-
-test('a rollback checks quorums with a later image, and an image that lacks the option is not given it', () => {
-  const settings = { OUTAGE: 'yes', LACKS_OPTION: 'new', QUORATE_ZONES: 'a' }
-  expect(run('upgrade', settings)).toMatchObject({ status: 1, changes: [] })
-  expect(run('upgrade --allow-outage', settings)).toMatchObject({ status: 0, targets: ['quorate-a_node'] })
-  expect(run('redeploy --allow-outage', { ...settings, LACKS_OPTION: 'new|old' })).toMatchObject({ status: 0 })
 })
 
 test('retry gives up after ten attempts with the error and status of docker', () => {

@@ -18,8 +18,6 @@ interface Script {
   /** The buckets that have keys, but no settings. */
   readonly unconfigured?: readonly string[]
   readonly scopes?: readonly string[]
-  /** The overview of 0.11.0 lacks the buckets. */
-  readonly isPreviousRelease?: true
   /** The node's first answers. */
   readonly first?: Reply[]
 }
@@ -44,7 +42,7 @@ async function threeMembers(script: Script): Promise<{ readonly a: FakeNode }> {
       replacements: [],
       ...script.cluster,
     },
-    ...(!script.isPreviousRelease && { buckets }),
+    buckets,
     reports: names.map((name) => {
       if (script.vitals?.[name] === null) return { name, vitals: null, progress: null }
       const vitals = { notReady: null, unreachable: [], hints: [], ...script.vitals?.[name] }
@@ -129,7 +127,7 @@ test.for<[string, Script]>([
   ['replacement of b by d is pending', { cluster: { replacements: [{ member: 'b', with: 'd' }] } }],
   ['1 of 2 replicas, below the quorum R=2 and W=2', { buckets: { x: { n: 2, conflict: 'atomic', r: 1, w: 1 } } }],
   ['0 of 1 replica, below the quorum R=1 and W=1', { buckets: { x: { n: 1 } }, scopes: ['monitor'] }],
-  ['2 of 3 replicas, below the quorum W=3', { buckets: { x: { w: 'all' } }, isPreviousRelease: true }],
+  ['2 of 3 replicas, below the quorum W=3', { buckets: { x: { w: 'all' } } }],
   ['2 of 3 replicas, below the quorum R=3', { buckets: { x: { n: 5, r: 4 } } }],
   ['with the default settings: a stop of b would leave keys with 1 of 3', { hosts: 'abb', unconfigured: ['x'] }],
   ['any bucket with the default settings', { hosts: 'abb', buckets: { x: { r: 1, w: 1 } }, scopes: ['monitor'] }],
@@ -149,12 +147,6 @@ test.for<[string, Script]>([
   const { a } = await threeMembers(script)
   const { status, stdout } = await runCli(['cluster', 'ok-to-stop', '--json', '--url', a.url])
   expect([status, JSON.parse(stdout)]).toEqual([0, { ok: true, obstacles: [], warnings: [] }])
-})
-
-test('ok-to-stop warns if the node may hide buckets from its token', async () => {
-  const { a } = await threeMembers({ isPreviousRelease: true, scopes: ['monitor'] })
-  const answer = await runCli(['cluster', 'ok-to-stop', '--url', a.url])
-  expect(answer).toMatchObject({ status: 0, stderr: saying('the others were not checked') })
 })
 
 test('--wait does not wait for an outage, and --allow-outage accepts no other obstacle', async () => {

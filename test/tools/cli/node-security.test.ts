@@ -37,7 +37,7 @@ test('the digest depends on the tokens and their scopes, but not on their order,
     expect([digest, null]).not.toContain(await digestOf(other))
 })
 
-test('a rate changes the digest, and tokens without one have the digest that 0.11.0 computes', async () => {
+test('a rate changes the digest, and tokens without one have the digest that other releases compute', async () => {
   const digest = await digestOf([OPS])
   expect(digest).toBe(hash('sha256', JSON.stringify([OPS.name, OPS.sha256, OPS.scopes]), 'base64url'))
   const rated = [await digestOf([{ ...OPS, rate: 5 }]), await digestOf([{ ...OPS, rate: 6 }])]

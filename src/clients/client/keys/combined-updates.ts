@@ -9,7 +9,6 @@ import { shownKey } from '../arguments.ts'
 import { atRevision, combined, optionsOf, type Part, partsOf, sendFor } from './combined-writes.ts'
 import { afterConflict } from './conflict-backoff.ts'
 import { isConflict } from '../errors/errors.ts'
-import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
 import type { Combiner, UpdateRun, QueuedJob } from '../session/call-queues.ts'
 import { isLinearizable, type Success } from '../operations.ts'
@@ -102,8 +101,7 @@ async function commit(
       await write(session, call, put)
       return 'committed'
     } catch (error) {
-      const hasChanged = isConflict(error, 'precondition-failed') && !call.isInDoubt
-      if (hasChanged || hasKeptExpiryPassed(error, [put])) return 'conflict'
+      if (isConflict(error, 'precondition-failed') && !call.isInDoubt) return 'conflict'
       throw error
     }
   })

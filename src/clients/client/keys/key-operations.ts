@@ -9,7 +9,7 @@ import { shown } from '../arguments.ts'
 import type { Call } from '../routing/call.ts'
 import { ConflictError, isConflict, type Outcome, type QuorateError } from '../errors/errors.ts'
 import { bucketPath, jsonReplyOf } from '../transport/http.ts'
-import { mayRefuseKeep, refusesExpiry } from './kept-expiry.ts'
+import { refusesExpiry } from './kept-expiry.ts'
 import { isLinearizable, type Failure, keyId, type Operation, type Success } from '../operations.ts'
 import { PROBE_TIMEOUT_MS } from '../routing/probes.ts'
 import type { Session } from '../session/session.ts'
@@ -152,10 +152,6 @@ export async function write(session: Session, call: Call, operation: Operation):
     // After an unknown outcome, only the same write may be repeated. It succeeds once another writer has merged the
     // key.
     if (failure.code === 'too-many-siblings' && (call.isInDoubt || operation.context === 'latest')) return 'later'
-    if (operation.keepsTtl === true && mayRefuseKeep(failure)) {
-      operation.keepsTtl = false
-      return 'again'
-    }
     if (!call.isInDoubt || operation.isExpiryKept !== true || !refusesExpiry(failure)) return undefined
     // The kept expiry has passed, but an earlier attempt may have been applied. Repeat it with the shortest TTL.
     operation.expiresAtMs = undefined

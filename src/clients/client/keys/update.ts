@@ -57,7 +57,7 @@ export async function update(
         await backOff(call, retries)
         continue
       }
-      if (!isConflict(error, 'precondition-failed') && !hasKeptExpiryPassed(error, [next])) throw error
+      if (!isConflict(error, 'precondition-failed') && !hasKeptExpiryPassed(error, next)) throw error
     }
     await afterConflict(call, described(), retries, clock.now() - startedAt)
   }

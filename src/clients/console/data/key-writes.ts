@@ -1,6 +1,6 @@
 // Saves and deletes a key so that only what the page has shown is replaced. `seen` is the state that the user acted on.
 
-import { ApiError, isConflict } from '../api/http.ts'
+import { isConflict } from '../api/http.ts'
 import type { Glance, KeyApi, KeyState, Version } from '../api/keys.ts'
 import type { Mode } from '../api/types.ts'
 import { type NewValue, remainingTtl } from './new-value.ts'
@@ -35,11 +35,8 @@ export async function saveKey(api: KeyApi, mode: Mode, value: NewValue, seen: Ke
 
   const putKeeping = (ttl: string): Promise<void> => put({}, { 'quorate-ttl': ttl })
   if (mode === 'siblings' || !isReplacing) return putKeeping(keptTtl(expiry, seen, now))
-  // A touch leaves the ETag as it is, so only the node can keep the expiry exactly. A member of 0.11.0 refuses that.
-  return putKeeping('keep').catch(async (error: unknown) => {
-    if (!(error instanceof ApiError) || error.code !== 'bad-header') throw error
-    return putKeeping(remainingTtl((await api.glance())?.newest ?? expiry))
-  })
+  // A touch leaves the ETag as it is, so only the node can keep the expiry exactly.
+  return putKeeping('keep')
 }
 
 /** Without `seen`, it deletes whatever the key holds. Resolves with `gone` if the key had lost its value without it. */

@@ -36,7 +36,7 @@ export function Callers() {
                   </td>
                   <td class="number">{formatRate(operationsPerSecond)}</td>
                   <td class="number">{formatBytes(bytesPerSecond)}</td>
-                  <td class="number">{formatRate(refusedPerSecond ?? 0)}</td>
+                  <td class="number">{formatRate(refusedPerSecond)}</td>
                 </tr>
               ),
             )}

@@ -60,7 +60,7 @@ export function useFeed(identity: Identity): Loaded<Polled> {
       cluster.members.find(({ status }) => status === 'self')?.name ??
       last.current?.servers[0] ??
       (await request<{ node: string }>('healthz', { signal })).node
-    return { node, dev: false, latencyBounds: [], cluster, reports: [], events: [] }
+    return { node, dev: false, latencyBounds: [], cluster, buckets: [], reports: [], events: [] }
   }
   const loadOrKeep = (signal: AbortSignal): Promise<Polled> =>
     load(signal).catch((error: unknown) => {

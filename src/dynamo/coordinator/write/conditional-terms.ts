@@ -30,19 +30,17 @@ export function isConditional<T extends WriteOptions>(options: T): options is T 
 }
 
 export function tokenOf(
-  { featureLevels, random }: TurnDeps,
+  { random }: TurnDeps,
   plan: KeyPlan,
   options: WriteOptions,
   isExact: boolean,
 ): IdempotencyToken | null {
   const { bucket, key, idempotencyKey, fence } = options
-  if (featureLevels.allSupport('turnClaims')) {
-    if (idempotencyKey !== undefined && writeNumberIn(idempotencyKey))
-      return briefTokenOf(tokenIdOf(bucket, key, idempotencyKey))
-    // Only a version with a token can be cancelled.
-    if (isExact && idempotencyKey === undefined && fence === undefined && hasSiblings(plan))
-      return briefTokenOf(hexOf({ hi: random.next() * 2 ** 32, lo: random.next() * 2 ** 32 }))
-  }
+  if (idempotencyKey !== undefined && writeNumberIn(idempotencyKey))
+    return briefTokenOf(tokenIdOf(bucket, key, idempotencyKey))
+  // Only a version with a token can be cancelled.
+  if (isExact && idempotencyKey === undefined && fence === undefined && hasSiblings(plan))
+    return briefTokenOf(hexOf({ hi: random.next() * 2 ** 32, lo: random.next() * 2 ** 32 }))
   return 'content' in options ? lastingTokenOf(plan, options) : null
 }
 

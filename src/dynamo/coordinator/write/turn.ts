@@ -316,11 +316,9 @@ export class Turn implements BaseTurn {
   #ask(member: string, expect: ReplicaRead['expect'], waitMs: number): Request {
     const known = this.#requestTo(member)
     if (known !== undefined) return known
-    const { replicas, featureLevels, clusterView, clock } = this.#deps
+    const { replicas, clusterView, clock } = this.#deps
     const { name, options, deadlineAt } = this.#plan
-    const { holdMs } = this.#terms
-    // The member may have been rolled back since the write began.
-    const claim = featureLevels.supports(member, 'turnClaims') ? this.#terms.claim : undefined
+    const { holdMs, claim } = this.#terms
     const turn =
       holdMs !== NO_HOLD || claim ? { timestamp: this.timestamp, holdMs, waitMs: Math.ceil(waitMs), claim } : undefined
     const request: Request = { member, answer: null, storage: undefined, listeners: [] }

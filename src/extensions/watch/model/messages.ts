@@ -125,7 +125,7 @@ const CLOCKS = {
     since: AMOUNT,
     membersDigest: LABEL,
     settingsVersion: AMOUNT,
-    /** Always true. Release 0.11.0 replies with `runs` only then. */
+    /** Always true, and never read. Release 0.12.0 refuses a request without it. */
     wantsRuns: BOOLEAN,
   },
   reply: {

@@ -28,13 +28,10 @@ interface Verdict {
   readonly obstacles: readonly string[]
   /** The buckets that a stop would take below their quorums. Waiting does not change those. */
   readonly outages: readonly string[]
-  readonly mayHideBuckets?: boolean
 }
 
 const ACCEPT_OUTAGE =
   'Waiting does not change these quorums. To accept that requests fail meanwhile, add --allow-outage.'
-const HIDDEN_BUCKETS =
-  'this node shows only the buckets that the token may read, so the others were not checked; use a token with read:* too'
 const POLL_MS = 500
 /**
  * How long `--wait` goes on while nothing answers at `--url`. A restarted node answers before it has loaded its data,
@@ -55,7 +52,6 @@ export async function requireOkToStop(check: StopCheck): Promise<void> {
     throw new CommandError(lines.join('\n'), EXIT.failed, node.isJson ? result : undefined)
   }
   for (const outage of verdict.outages) warn(io, escapeText(outage))
-  if (verdict.mayHideBuckets) warn(io, HIDDEN_BUCKETS)
   if (node.isJson) await printJson(io, result)
   else printStatus(io, 'ok to stop one node: all members are reachable, ready and complete, and no hints remain')
 }
@@ -98,9 +94,9 @@ async function verdictNow(node: NodeClient): Promise<Verdict> {
   const obstacles = [...obstaclesOfMembers(reportsIn(overview)), ...ofChanges]
   // A change moves the replicas, and may end an outage or begin one.
   if (ofChanges.length > 0) return { obstacles, outages: [] }
-  const { found, isAnswered, mayHideBuckets } = await findOutages(ask, overview)
+  const { found, isAnswered } = await findOutages(ask, overview)
   if (!isAnswered && obstacles.length === 0) obstacles.push(notReady)
-  return { obstacles, outages: found, mayHideBuckets }
+  return { obstacles, outages: found }
 }
 
 function* obstaclesOfMembers(reports: readonly MemberReport[]): Generator<string> {

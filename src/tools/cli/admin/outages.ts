@@ -20,15 +20,13 @@ export interface Outages {
   readonly found: readonly string[]
   /** Whether the node has given all answers. If not, there may be more outages. */
   readonly isAnswered: boolean
-  /** Whether configured buckets may be hidden from the token. */
-  readonly mayHideBuckets: boolean
 }
 
 export async function findOutages(ask: Ask, overview: Overview): Promise<Outages> {
-  const unanswered = { found: [], isAnswered: false, mayHideBuckets: false }
+  const unanswered = { found: [], isAnswered: false }
   const identity = await ask('/v1/whoami', BODY.identity)
-  const configured = overview.buckets ?? (await ask('/v1/buckets', BODY.buckets))?.buckets
-  if (identity === null || configured === undefined) return unanswered
+  const configured = overview.buckets
+  if (identity === null) return unanswered
   const readsAll = identity.scopes.some((scope) => READS_ALL.test(scope))
 
   const weakest = new Map<number, WeakestPartition>()
@@ -57,7 +55,7 @@ export async function findOutages(ask: Ask, overview: Overview): Promise<Outages
     if (names.length > 0) found.push(`${bucketsNamed(names)}, with the default settings: ${ofDefaults}`)
     else if (!readsAll || configured.length === 0) found.push(`any bucket with the default settings: ${ofDefaults}`)
   }
-  return { found, isAnswered, mayHideBuckets: overview.buckets === undefined && !readsAll }
+  return { found, isAnswered }
 }
 
 /** The partition of a ring that keeps the fewest replicas when one host stops. */

@@ -27,7 +27,7 @@ async function showCallers(io: CommandIo, { callers, unreported }: CallerReport)
     `${(caller.share * 100).toFixed(0)}%`,
     caller.operationsPerSecond.toFixed(1),
     formatSize(caller.bytesPerSecond),
-    (caller.refusedPerSecond ?? 0).toFixed(2),
+    caller.refusedPerSecond.toFixed(2),
   ])
   if (rows.length > 0)
     await printTable(io, ['token', 'address', 'bucket', 'load', 'operations/s', 'bytes/s', 'refused/s'], rows)

@@ -2,10 +2,9 @@
 // write is lost for that (G2).
 
 import { expect, test } from 'vitest'
-import { LEVEL_OF } from '../../../../../src/core/feature-levels.ts'
 import type { PutOptions } from '../../../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
-import { configure, Scenario } from '../scenario.ts'
+import { Scenario } from '../scenario.ts'
 import { ABSENT, holdWrites, unchanged } from './conditions.ts'
 
 /** Leaves a write on its coordinator `r0` alone, which is then cut off. */
@@ -130,15 +129,4 @@ test('in a memory bucket, a write stays that has passed with a replica that then
   await time.runFor(6000)
   await s.write(s.r1, 'second', { precondition: ABSENT })
   await expectAfterRepair(s, ['acknowledged', 'second'])
-})
-
-test('beside a member of the release before, one writer passes and the failed write stays a sibling', async () => {
-  const s = await Scenario.begin({ nodes: 3 })
-  await s.kill(s.r2)
-  configure(s.r2, { featureLevel: LEVEL_OF.turnClaims - 1 })
-  await s.restart(s.r2)
-  await strand(s, { precondition: ABSENT, idempotencyKey: 'own' })
-  await s.write(s.r1, 'winner', { precondition: ABSENT })
-  await s.reunite()
-  expect(await s.shows(s.r0, { r: 'all' })).toEqual(['failed', 'winner'])
 })
