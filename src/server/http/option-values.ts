@@ -2,6 +2,7 @@
 // accept. A type's parser, error message and schema all come from the same limits.
 
 import { type TSchema, Type } from 'typebox'
+import { dateTimeMsOf } from '../../support/date-time.ts'
 import { durationMsOf } from '../../support/duration.ts'
 import { FENCE_TEXT } from '../../core/fence.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
@@ -134,14 +135,7 @@ const RFC_3339 = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:[Zz]|[+-]\d
 /** Parses to milliseconds since 1970. */
 export const DATE_TIME: OptionType<number> = {
   wanted: 'an RFC 3339 time such as 2030-01-02T03:04:05Z',
-  parse(text) {
-    if (!RFC_3339.test(text)) return undefined
-    try {
-      return Temporal.Instant.from(text).epochMilliseconds
-    } catch {
-      return undefined
-    }
-  },
+  parse: (text) => (RFC_3339.test(text) ? (dateTimeMsOf(text) ?? undefined) : undefined),
   schema: Type.String(),
   pattern: RFC_3339,
 }

@@ -46,6 +46,9 @@ export interface LockOptions {
   readonly onWait?: () => void
 }
 
+/** A running process holds the lock. */
+export class DirectoryInUse extends QuorateError {}
+
 /** How long a holder may write after it has last found that the lock is its own. */
 export const CHECK_VALID_MS = 3000
 /** The time from the takeover of another kernel's lock to the first change, with a margin for changes in progress. */
@@ -166,7 +169,7 @@ async function clearOthers(path: string, taken: number, ownStamp: string): Promi
 
 function inUse(path: string, holder: string): QuorateError {
   const advice = 'Stop that node, or choose another directory with --data'
-  return new QuorateError('config', `${path} is in use by ${holder}. ${advice}`)
+  return new DirectoryInUse('config', `${path} is in use by ${holder}. ${advice}`)
 }
 
 /** Null unless the error shows that the file system cannot hold a lock. */

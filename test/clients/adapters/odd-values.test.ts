@@ -1,4 +1,5 @@
 // The adapters take what the libraries' own stores take, and one bad stored value stops nothing else.
+/// <reference lib="esnext.temporal" />
 
 import Keyv6 from 'keyv'
 import Keyv5 from 'keyv5'
@@ -15,6 +16,11 @@ vi.setConfig({ testTimeout: 60_000 })
 
 const LONG_KEY = 'k'.repeat(2000)
 const STRUCTURED = 'application/x-v8-serialized'
+
+/** A `Temporal.Duration`, or its text if this build of Node lacks Temporal. */
+function durationOf(minutes: number): Temporal.Duration | string {
+  return 'Temporal' in globalThis ? Temporal.Duration.from({ minutes }) : `${minutes}m`
+}
 
 async function spoil(db: Client, bucket: string, key: string, contentType = STRUCTURED): Promise<void> {
   await db.bucket(bucket, { codec: 'bytes' }).set(storedKey(key), Uint8Array.of(255, 255, 255), { contentType })
@@ -55,7 +61,7 @@ describe('sessions', () => {
     [{ originalMaxAge: 0.5, expires: new Date(8e15) }, 100 * 365 * 24 * 60],
   ] as const)('are saved and destroyed with the cookie %j', async ([cookie, minutes]) => {
     const { admin } = await serve()
-    const store = new QuorateStore({ client: admin, ttl: Temporal.Duration.from({ minutes: 90 }) })
+    const store = new QuorateStore({ client: admin, ttl: durationOf(90) })
     await store.set('id', { cookie })
     expect(await minutesLeft(admin, 'sessions', 'id')).toBe(minutes)
     await store.destroy('id')
@@ -89,7 +95,7 @@ describe('Keyv', () => {
     [Infinity, null],
     [0, null],
     ['3600000', 60],
-    [Temporal.Duration.from({ hours: 1 }), 60],
+    [durationOf(60), 60],
   ] as const)('takes the TTL %s from Keyv 5', async ([ttl, minutes]) => {
     const { admin } = await serve()
     const keyv = new Keyv5(new KeyvQuorate(admin), { throwOnErrors: true })
@@ -138,7 +144,7 @@ describe('unstorage', () => {
     [false, null],
     [0, null],
     ['3600', 60],
-    [Temporal.Duration.from({ hours: 1 }), 60],
+    [durationOf(60), 60],
   ] as const)('takes the TTL %s', async ([ttl, minutes]) => {
     const { admin } = await serve()
     await createStorage({ driver: quorateDriver({ client: admin, ttl: '2h' }) }).setItem('key', 1, { ttl })

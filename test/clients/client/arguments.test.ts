@@ -1,4 +1,5 @@
 // The client takes Temporal's objects for times and durations, and throws only its own errors for any argument.
+/// <reference lib="esnext.temporal" />
 
 import { inspect } from 'node:util'
 import * as fc from 'fast-check'
@@ -9,11 +10,11 @@ import { FIXED_SETTINGS, FREE_SETTINGS } from '../../../src/core/membership/buck
 import { OFFERED } from '../types/offered.ts'
 import { serve } from './served-node.ts'
 
-const { Duration, Now } = Temporal
-const hour = Duration.from({ hours: 1 })
-const minute = Duration.from({ minutes: 1 })
+/** Some builds of Node lack it. */
+const HAS_TEMPORAL = 'Temporal' in globalThis
 
-test('a Temporal.Duration has the length that Temporal gives it', async () => {
+test.runIf(HAS_TEMPORAL)('a Temporal.Duration has the length that Temporal gives it', async () => {
+  const { Duration } = Temporal
   const units = ['weeks', 'days', 'hours', 'minutes', 'seconds', 'milliseconds', 'microseconds', 'nanoseconds']
   const durations = fc.record(Object.fromEntries(units.map((unit) => [unit, fc.nat(2000)])))
   await fc.assert(
@@ -27,7 +28,10 @@ test('a Temporal.Duration has the length that Temporal gives it', async () => {
   )
 })
 
-test('every time and duration can be an object of Temporal, even without the global', async () => {
+test.runIf(HAS_TEMPORAL)('every time and duration can be an object of Temporal, even without the global', async () => {
+  const { Duration, Now } = Temporal
+  const hour = Duration.from({ hours: 1 })
+  const minute = Duration.from({ minutes: 1 })
   const served = await serve()
   const end = Now.zonedDateTimeISO('Asia/Tokyo').add(hour).round('second')
   vi.stubGlobal('Temporal', undefined)
@@ -72,7 +76,7 @@ const ODD: readonly unknown[] = [
   ...[undefined, true, 0, -1, Number.NaN, Infinity, 1e300, '', '\n', {}, [], () => {}, /a/, new Map([[1, 2]])],
   ...[{ [Symbol.iterator]: 1 }, { '~standard': null }, { '\ud800': 'a' }, new EventTarget(), new Date(Number.NaN)],
   ...[new DataView(new ArrayBuffer(1)), { encode: String, decode: String, contentType: Symbol('type') }],
-  ...[Now.instant(), Now.plainDateISO(), Duration.from({ years: 1 })],
+  ...(HAS_TEMPORAL ? [Temporal.Now.instant(), Temporal.Now.plainDateISO(), Temporal.Duration.from({ years: 1 })] : []),
 ]
 
 /** A call, and arguments that it accepts. An empty object at the end stands for its options. */

@@ -1,4 +1,5 @@
 // The types that schemas give to handles, and those of Temporal's objects. `compile.test.ts` compiles this file.
+/// <reference lib="esnext.temporal" />
 
 import type { AtomicBucket, Bucket, CacheBucket, Client, DecodeError, LwwBucket, SiblingsBucket } from 'quorate/client'
 import * as v from 'valibot'

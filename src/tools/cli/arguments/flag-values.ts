@@ -4,6 +4,7 @@
 import { InvalidArgumentError } from 'commander'
 import { isHeaderText } from '../../command/header-text.ts'
 import { parseDuration, unquote } from '../../../support/config/units.ts'
+import { dateTimeMsOf } from '../../../support/date-time.ts'
 import { durationMsOf } from '../../../support/duration.ts'
 import type { Level } from '../../../core/membership/bucket-settings.ts'
 
@@ -70,11 +71,9 @@ export function time(given: string): number {
   const text = unquote(given)
   const ageMs = durationMsOf(text)
   if (ageMs !== null && ageMs <= Date.now()) return Date.now() - Math.round(ageMs)
-  try {
-    return Temporal.Instant.from(text).epochMilliseconds
-  } catch {
-    throw new InvalidArgumentError(TIME_HELP)
-  }
+  const ms = dateTimeMsOf(text)
+  if (ms !== null) return ms
+  throw new InvalidArgumentError(TIME_HELP)
 }
 
 export function integer(min: number, max: number): (text: string) => number {

@@ -6,6 +6,7 @@ import { InvalidArgumentError, type Command } from 'commander'
 import { UsageError } from '../../command/exit-status.ts'
 import { escapeText, quote } from '../../command/text.ts'
 import { messageOf } from '../../../errors.ts'
+import { encodingNamed } from '../../transfer/input/decoding.ts'
 import type { RedisCredentials } from '../../transfer/redis/address.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
 import { type CredentialFlags, credentialsOf } from '../connection/credentials.ts'
@@ -188,7 +189,7 @@ const FILE_FLAGS = `key-field key-template key-position format encoding entries 
 const FORMATS = ['json', 'jsonl', 'csv', 'tsv']
 const QUOTINGS = ['double', 'none']
 
-/** Names that Python and Windows use, and `TextDecoder` does not know. */
+/** Names that Python and Windows use, and the Encoding Standard lacks. */
 const ENCODING_ALIASES: Readonly<Record<string, string>> = {
   'utf-8-sig': 'utf-8',
   'latin-1': 'latin1',
@@ -202,13 +203,9 @@ const ENCODING_ALIASES: Readonly<Record<string, string>> = {
 }
 
 function encoding(text: string): string {
-  try {
-    return new TextDecoder(ENCODING_ALIASES[text.toLowerCase()] ?? text).encoding
-  } catch {
-    throw new InvalidArgumentError(
-      'Expected an encoding such as utf-8, utf-16le, windows-1252, macintosh or shift_jis.',
-    )
-  }
+  const name = encodingNamed(ENCODING_ALIASES[text.toLowerCase()] ?? text)
+  if (name !== null) return name
+  throw new InvalidArgumentError('Expected an encoding such as utf-8, utf-16le, windows-1252, macintosh or shift_jis.')
 }
 
 function delimiter(text: string): string {

@@ -25,7 +25,7 @@ export async function runArchive(directory: string, command: Command, io: Comman
   const [keepAllMs, keepMs] = [keepAll, keep].map((seconds) => seconds && seconds * 1000)
   const options = { everyMs: every * 1000, retryMs: retryFor * 1000, keepAllMs, keepMs, names }
   const env = { ...environmentOf(command, io), ...(flags.quiet && { note() {} }) }
-  using archiver = await Archiver.open(directory, options, env)
+  await using archiver = await Archiver.open(directory, options, env)
   const stop = new AbortController()
   using cleanUp = new DisposableStack()
   if (flags.metricsPort !== undefined) cleanUp.defer(await serveMetrics(flags, io, () => metricsOf(archiver)))

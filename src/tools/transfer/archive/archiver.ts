@@ -1,16 +1,12 @@
 // Runs `quorate archive`: holds the directory, drops expired points, and adds new ones at a pace that spares the nodes.
 
-import { mkdir } from 'node:fs/promises'
-import { join } from 'node:path'
-import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as delay } from 'node:timers/promises'
-import { syncParents } from '../../../server/io/sync-folder.ts'
 import { asResult, CommandError, EXIT } from '../../command/exit-status.ts'
-import { unwritableFile } from '../../command/file-errors.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { type Environment, NO_PROGRESS } from '../environment.ts'
 import { BrokenInput } from '../input/item.ts'
 import { type AddedPoint, addPoint } from './add-point.ts'
+import { lockArchive } from './archive-lock.ts'
 import { rowOf } from './history.ts'
 import { Archive, nameOf, type Retention } from './points.ts'
 import { expiredAmong } from './schedule.ts'
@@ -29,20 +25,19 @@ const PACE = 10
 const DAY_MS = 86_400_000
 const PAUSE_MS_MIN = 100
 const NAMES_SHOWN_MAX = 10
-const SQLITE_BUSY = 5
 
 /** The archive is of another cluster, so no retry can help. */
 class OtherCluster extends CommandError {}
 
-export class Archiver implements Disposable {
+export class Archiver implements AsyncDisposable {
   readonly #archive: Archive
-  readonly #lock: DatabaseSync
+  readonly #lock: AsyncDisposable
   readonly #options: ArchiveOptions
   readonly #retention: Retention
   readonly #env: Environment
 
   static async open(path: string, options: ArchiveOptions, env: Environment): Promise<Archiver> {
-    using onFailure = new DisposableStack()
+    await using onFailure = new AsyncDisposableStack()
     const lock = onFailure.use(await lockArchive(path))
     const archive = await Archive.open(path)
     for (const flaw of archive.flaws) env.warn(flaw)
@@ -50,7 +45,7 @@ export class Archiver implements Disposable {
     return new Archiver(archive, lock, options, env)
   }
 
-  private constructor(archive: Archive, lock: DatabaseSync, options: ArchiveOptions, env: Environment) {
+  private constructor(archive: Archive, lock: AsyncDisposable, options: ArchiveOptions, env: Environment) {
     this.#archive = archive
     this.#lock = lock
     this.#options = options
@@ -137,28 +132,8 @@ export class Archiver implements Disposable {
     for (const point of expiredAmong(this.#archive.points, this.#retention)) await this.#archive.remove(point)
   }
 
-  [Symbol.dispose](): void {
-    this.#lock.close()
-  }
-}
-
-/**
- * SQLite takes the system's lock on a plain file, which ends with the process. The lock of a node's directory is a socket,
- * which the tools that copy an archive would refuse.
- */
-async function lockArchive(path: string): Promise<DatabaseSync> {
-  using onFailure = new DisposableStack()
-  try {
-    await mkdir(path, { recursive: true, mode: 0o700 })
-    await syncParents(path)
-    const lock = onFailure.use(new DatabaseSync(join(path, '.lock')))
-    lock.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
-    onFailure.move()
-    return lock
-  } catch (error) {
-    const isHeld = error instanceof Error && 'errcode' in error && error.errcode === SQLITE_BUSY
-    if (isHeld) throw new CommandError(`another "quorate archive" is adding points to ${quote(path)}`)
-    throw unwritableFile(path, error, EXIT.usage)
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#lock[Symbol.asyncDispose]()
   }
 }
 

@@ -5,7 +5,7 @@
 
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
+import { getBOMEncoding, normalizeEncoding } from '@exodus/bytes/encoding-lite.js'
 import { ByteWindow } from './byte-window.ts'
 import { BrokenInput, needsOption, type Notify } from './item.ts'
 
@@ -28,7 +28,14 @@ const RDB_HEAD_BYTES = 10
 const ZEROS_OF_UTF16 = /^[^\r\n]*[\r\n]?\0|\0[^\0]\0/
 const TEXT_HEAD_BYTES = 64
 
-/** `encoding` is a name that `TextDecoder` knows. A byte order mark overrides it. */
+/** The standard name of an encoding, or null if there is no such encoding. */
+export function encodingNamed(label: string): string | null {
+  const name = normalizeEncoding(label)
+  // The standard maps the encodings that it forbids to this one, which decodes nothing.
+  return name === 'replacement' ? null : name
+}
+
+/** `encoding` is a standard name. A byte order mark overrides it. */
 export async function* toUtf8(
   chunks: AsyncIterable<Uint8Array>,
   encoding: string | undefined,
@@ -71,6 +78,8 @@ async function headOf(window: ByteWindow): Promise<string> {
 async function* transcode(chunks: AsyncIterable<Buffer>, encoding: string): AsyncGenerator<Buffer> {
   // In UTF-16, U+FFFD may be a character of the text, so it cannot stand for an error.
   const fatal = encoding.startsWith('utf-16')
+  // Node's own decoder lacks the East Asian encodings in a build with small ICU data.
+  const { TextDecoder } = await import('@exodus/bytes/encoding.js')
   const decoder = new TextDecoder(encoding, { fatal, ignoreBOM: true })
   const convert = (chunk?: Buffer): Buffer => {
     try {

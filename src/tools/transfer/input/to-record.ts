@@ -6,6 +6,7 @@ import { isHeaderText } from '../../command/header-text.ts'
 import { jsonObject, type JsonObject } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
 import { KEY_BYTES_MAX } from '../../../server/service/limits.ts'
+import { dateTimeMsOf } from '../../../support/date-time.ts'
 import type { ExportRecord, Value } from '../../../support/export-record.ts'
 import { conversionAdvice } from './foreign-exports.ts'
 import { type Item, TOO_LARGE, VALUE_BYTES_MAX } from './item.ts'
@@ -261,10 +262,7 @@ function metaOf(given: unknown): Value['meta'] {
 /** Parses `expiresAt`. It refuses a number, which could be seconds or milliseconds, and a time without its zone. */
 function expiryOf(given: unknown): number | null | undefined {
   if (given === undefined || given === null) return given
-  try {
-    return Temporal.Instant.from(typeof given === 'string' ? given : '').epochMilliseconds
-  } catch (error) {
-    if (!(error instanceof RangeError)) throw error
-    throw new ItemError('its "expiresAt" is neither null nor a time with its zone, such as 2030-01-02T03:04:05Z')
-  }
+  const ms = typeof given === 'string' ? dateTimeMsOf(given) : null
+  if (ms !== null) return ms
+  throw new ItemError('its "expiresAt" is neither null nor a time with its zone, such as 2030-01-02T03:04:05Z')
 }

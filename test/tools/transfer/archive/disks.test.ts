@@ -76,7 +76,7 @@ test.skipIf(!small.mounted)(
       note: () => stop.abort(),
     }
     const options = { everyMs: 1, retryMs: 30_000, keepAllMs: undefined, keepMs: undefined, names: [] }
-    using archiver = await Archiver.open(directory, options, env as never)
+    await using archiver = await Archiver.open(directory, options, env as never)
     await archiver.run(stop.signal)
     expect(pauses).toEqual([[saying('free in the file system'), Date.parse(first.startedAt), 3]])
     expect(archiver.lastPointMs).toBeGreaterThan(Date.parse(first.startedAt))

@@ -297,7 +297,7 @@ test('a running archive keeps a second one out, and names the buckets without a 
     },
     startProgress: async () => NO_PROGRESS,
   } satisfies Partial<Environment>
-  using archiver = await Archiver.open(
+  await using archiver = await Archiver.open(
     directory,
     { everyMs: 1, retryMs: 0, keepAllMs: 0, keepMs: 0, names: [] },
     env as never,
