@@ -36,7 +36,7 @@ describe('exit status', () => {
       ['bucket', 'b', 'nn=3'],
       ['ring', 'b'],
       ['get', 'b', 'k', '--url', 'ftp://x'],
-      ['get', 'b', 'k', '--url', 'not a host'],
+      ['get', 'b', 'k', '--url', 'not/a/host'],
       ['get', 'b', 'k', '--url', 'host:port'],
       ['dev', '--nodes', '0'],
       ['dev', '--memory', '--data', 'x'],

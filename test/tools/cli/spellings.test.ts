@@ -102,7 +102,6 @@ test.each([
   ['get k', 'Usage: quorate get [options] <bucket> <key>'],
   ['get b k --port 7490', '--url host:port names the node'],
   ['get b k --url 7490', '127.0.0.1:7490'],
-  ['get b k --url a,b', 'lists 2 nodes'],
   ['get b k --sloppy=maybe', '--sloppy takes true or false (got "maybe")'],
   ['put b k v --ttl 0', 'Expected a duration above 0'],
   ['import - --bucket b --run a,b', 'Expected at most 62 ASCII characters'],

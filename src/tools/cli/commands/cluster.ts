@@ -23,7 +23,7 @@ import {
   warnOfSiblings,
 } from '../admin/members.ts'
 import type { NodeClient } from '../connection/node-client.ts'
-import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
+import { addNodeFlags, nodeFlags, present, requireOneAddress, withNode } from '../connection/node-command.ts'
 import { warnAfterChange } from '../admin/replica-shortage.ts'
 import { checkRoomForLeaves } from '../admin/room.ts'
 
@@ -93,11 +93,12 @@ export function register(command: Command, io: CommandIo): void {
     .argument('[member...]')
     .option('--force', DESPITE_ROOM)
     .option('--wait', WAIT)
-    .action((named: readonly string[], { force }: { force?: true }, leave: Command) =>
-      withMembers(leave, io, named, async (context) => {
+    .action((named: readonly string[], { force }: { force?: true }, leave: Command) => {
+      if (named.length === 0) requireOneAddress(nodeFlags(leave), io, 'without a name, the node that is asked leaves')
+      return withMembers(leave, io, named, async (context) => {
         await awaitGoal(context, { type: 'leave', members: await requestLeave(context, named, force) })
-      }),
-    )
+      })
+    })
   subcommand('remove', 'drop dead members without a handover, or undo the join of a new node')
     .argument('<member...>')
     .option('--force', FORCE)

@@ -13,7 +13,7 @@ import { compact } from '../admin/compaction.ts'
 import { type Cell, formatAge, formatSize, printFacts, printTable } from '../terminal/display.ts'
 import { askedIn, isConnected, nameOf, readCluster } from '../admin/members.ts'
 import type { NodeClient } from '../connection/node-client.ts'
-import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
+import { addNodeFlags, nodeFlags, present, requireOneAddress, withNode } from '../connection/node-command.ts'
 import { awaitScrub, readValueStats, type ScrubResult } from '../admin/scrub-wait.ts'
 
 type RepairFlags = Partial<Record<'status' | 'wait' | 'acceptLoss' | 'compact', boolean>>
@@ -34,9 +34,14 @@ export function register(command: Command, io: CommandIo): void {
   )
   for (const [at, mode] of modes.entries())
     command.addOption(mode.conflicts(modes.slice(0, at).map((other) => other.attributeName())))
-  command.action(({ status, wait, acceptLoss, compact: compacts }: RepairFlags) =>
-    withNode(nodeFlags(command), io, async (node) => {
-      if (status) return present(node, io, await node.askJson('GET', '/v1/repair', BODY.repair), showRepair)
+  command.action(({ status, wait, acceptLoss, compact: compacts }: RepairFlags) => {
+    const flags = nodeFlags(command)
+    if (!status && !acceptLoss && !compacts) requireOneAddress(flags, io, 'this command repairs the node that it asks')
+    return withNode(flags, io, async (node) => {
+      if (status) {
+        const repair = await node.askJson('GET', '/v1/repair', BODY.repair)
+        return present(node, io, repair, () => showRepair(io, node.origin, repair))
+      }
       if (acceptLoss) {
         const accepted = await node.askJson('POST', '/v1/repair/accept-loss', BODY.acceptedLosses)
         return present(node, io, accepted, showAccepted)
@@ -47,12 +52,12 @@ export function register(command: Command, io: CommandIo): void {
       const { repair } = round
       const { failed } = repair
       const scrub = before && (await awaitScrub(node, io, before))
-      await present(node, io, scrub ? { ...repair, scrub } : repair, showRepair)
+      await present(node, io, scrub ? { ...repair, scrub } : repair, (_, shown) => showRepair(io, node.origin, shown))
       if (failed.length > 0) throw new CommandError(`this round failed with ${escapeText(failed.join('; '))}`)
       reportSkipped(io, node.origin, round)
       if (scrub) checkScrub(scrub)
-    }),
-  )
+    })
+  })
 }
 
 interface Round {
@@ -114,9 +119,14 @@ async function showAccepted(io: CommandIo, { accepted: losses }: AcceptedLosses)
   printStatus(io, 'the loss is accepted; keys that are missing now count as not found')
 }
 
-async function showRepair(io: CommandIo, repair: RepairStatus & { readonly scrub?: ScrubResult }): Promise<void> {
+async function showRepair(
+  io: CommandIo,
+  origin: string,
+  repair: RepairStatus & { readonly scrub?: ScrubResult },
+): Promise<void> {
   const { peers, lastError, scrub } = repair
   await printFacts(io, [
+    ['node', origin],
     ['running', repair.running],
     ['rounds', repair.rounds],
     ['failed rounds', repair.roundFailures],

@@ -23,7 +23,7 @@ export function addNodeFlags(command: Command): Command {
   return command
     .option(
       '--url <address>',
-      `the node to ask: host, host:port or a URL (default: QUORATE_URL, else http://${ADDRESS_DEFAULT})`,
+      `the node to ask, or several with commas: host, host:port or a URL (default: QUORATE_URL, else http://${ADDRESS_DEFAULT})`,
     )
     .option(
       '--token <token>',
@@ -64,16 +64,25 @@ function sourceOf(flags: NodeFlags): string {
   return flags.url === undefined ? 'QUORATE_URL' : '--url'
 }
 
+/** For a command that acts on the node that it asks. `action` is a clause that says what it does to that node. */
+export function requireOneAddress(flags: NodeFlags, io: CommandIo, action: string): void {
+  const { length } = splitAddresses(urlOf(flags, io))
+  if (length > 1)
+    throw new UsageError(`${sourceOf(flags)} lists ${length} nodes, but ${action}; give --url that one address`)
+}
+
+/** Calls `use` with the node at `--url`, or with the first of several that answers. */
 export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: NodeClient) => Promise<T>): Promise<T> {
-  const [origin = '', ...others] = originsOf(flags, io)
-  if (others.length > 0)
-    throw new UsageError(
-      `${sourceOf(flags)} lists ${others.length + 1} nodes, but this command asks one; give it one address`,
-    )
+  const origins = originsOf(flags, io)
   // The HTTP client takes longer to load than everything else, so it is loaded only when needed.
   const clients = await import('./node-client.ts')
-  await using node = new clients.NodeClient(origin, await credentialsOf(flags, io), flags.json)
-  return await use(node)
+  const credentials = await credentialsOf(flags, io)
+  await using opened = new AsyncDisposableStack()
+  const nodes = origins.map((origin) => opened.use(new clients.NodeClient(origin, credentials, flags.json)))
+  const [first] = nodes
+  if (first !== undefined && nodes.length === 1) return await use(first)
+  const { firstThatAnswers } = await import('./first-node.ts')
+  return await use(await firstThatAnswers(nodes))
 }
 
 /**
