@@ -16,6 +16,7 @@ import { checkParameters, IGNORED_PARAMETERS, refusalOfHeaders } from './guards/
 import { endUnread, keepsAlive } from './connections/connections.ts'
 import { isTemporary, sendRetry, wantsEvents } from './responses/event-stream.ts'
 import { problemOfError, refusalOfRejected } from './errors/failures.ts'
+import { trustIn } from './connections/forwarded-for.ts'
 import { callerOf, IncomingRequest, refusalOnArrival } from './connections/incoming-request.ts'
 import { renameIdempotencyKey } from './requests/idempotency-alias.ts'
 import { isKeyTarget, namesOfTarget, normalTarget, pathOf, WATCH_ROUTE } from './requests/key-target.ts'
@@ -129,7 +130,7 @@ function createFastify(parts: AppParts, errors: ErrorResponders, proxies: readon
     // A child logger per request costs more than a read. The few log lines add the trace themselves.
     logger: false,
     genReqId: () => '',
-    trustProxy: proxies.length > 0 && [...proxies],
+    trustProxy: proxies.length > 0 && trustIn(proxies),
     requestTimeout: limits.requestTimeoutMs,
     keepAliveTimeout: limits.keepAliveMs,
     forceCloseConnections: 'idle',

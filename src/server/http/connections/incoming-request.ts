@@ -2,9 +2,9 @@
 // arrived, and it keeps a body of tiny chunks from monopolizing the event loop.
 
 import { IncomingMessage, type ServerResponse } from 'node:http'
-import { isIP } from 'node:net'
 import { ownedText } from '../../../owned.ts'
 import type { Caller } from '../../service/requests.ts'
+import { addressOfHop } from './forwarded-for.ts'
 import { stopReading } from './node-internals.ts'
 import type { Refusal } from '../errors/problems.ts'
 
@@ -48,11 +48,11 @@ export class IncomingRequest extends IncomingMessage implements Caller {
   }
 
   /**
-   * `hops` has the socket's address, and then X-Forwarded-For backwards up to the first entry that is not trusted. That
-   * entry can be any text, also in the zone of an IPv6 address. Then the last proxy stands for the client.
+   * `hops` has the socket's address, and then X-Forwarded-For backwards up to the first entry that is not trusted. If
+   * that entry is no address, the last proxy stands for the client.
    */
   nameClient(hops: readonly string[]): void {
-    const address = hops.findLast((hop) => isIP(hop) !== 0 && !hop.includes('%'))
+    const address = hops.map(addressOfHop).findLast((hop) => hop !== null)
     if (address !== undefined) this.address = ownedText(address)
   }
 
