@@ -176,17 +176,27 @@ function byHeader(readings: readonly Reading[]): Reading | undefined {
   return readings.filter(cells).toSorted((a, b) => rank(a) - rank(b) || cells(b) - cells(a))[0]
 }
 
+/** How many rows have the table's width. A character that only some cells contain, as in a list of tags, gives fewer. */
+function evenRows({ rows, width }: Reading): number {
+  return width <= 1 ? 0 : rows.filter(({ cells }) => cells.length === width).length
+}
+
 /** Chooses the delimiter that gives as many columns as `--columns` names, or else the most. Throws for a tie. */
-function byWidth(readings: readonly Reading[], { columns }: TableOptions): Reading {
+function byWidth(readings: readonly Reading[], { columns, headerLine }: TableOptions): Reading {
   const score = ({ width }: Reading): number => (width === columns?.length ? Number.MAX_SAFE_INTEGER : width)
-  const [first, second] = readings.toSorted((a, b) => score(b) - score(a))
+  // Without these options the table lacks a key or a header whatever its delimiter, so the choice only serves that message.
+  const isForMessage = columns === undefined && headerLine === undefined
+  const mostEven = Math.max(...readings.map(evenRows))
+  const candidates = isForMessage ? readings.filter((reading) => evenRows(reading) === mostEven) : readings
+  const [first, second] = candidates.toSorted((a, b) => score(b) - score(a))
   if (first === undefined) throw new Error('there is at least one delimiter')
   if (second === undefined || first.width <= 1 || score(second) < score(first)) return first
   // Text rarely holds a tab.
   if (first.delimiter === '\t' || second.delimiter === '\t') return first.delimiter === '\t' ? first : second
   const both = `${quote(first.delimiter)} or ${quote(second.delimiter)}`
+  const likely = evenRows(first) > evenRows(second) ? first : second
   throw needsOption(
-    `the delimiter of the table may be ${both}; name it, as in --delimiter ${shellWord(second.delimiter)}`,
+    `the delimiter of the table may be ${both}; name it, as in --delimiter ${shellWord(likely.delimiter)}`,
   )
 }
 
