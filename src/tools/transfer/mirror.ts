@@ -131,7 +131,7 @@ async function lookUpSource({ connection, ask }: Side, { bucket, into }: MirrorO
   const afterMove = into === undefined ? '' : '\nif it was deleted after its move, this mirror is no longer needed'
   if (!source.settings['changesSeconds'])
     throw new CommandError(
-      `${name} does not exist in the source, or has no change feed; if the name is right, run this there: quorate bucket ${shellWord(bucket)} changesSeconds=1d${afterMove}`,
+      `${name} does not exist in the source, or has no change feed; if "quorate bucket --all" lists it in the source, run this there: quorate bucket ${shellWord(bucket)} changesSeconds=1d${afterMove}`,
     )
   return source
 }

@@ -304,7 +304,7 @@ test('bad requests are refused with their cause', async () => {
     [changes({ since: 'now' }), 'unknown-property', /since/],
     [changes({ cursor: 'x' }), 'bad-cursor', /prefix or shard/],
     [changes({ prefix: 'x'.repeat(2000) }), 'key-too-long', /prefix/],
-    [changes({}, "/v1/changes/it's"), 'no-feed', /quorate bucket 'it'\\''s' changesSeconds=1d$/],
+    [changes({}, "/v1/changes/it's"), 'no-feed', /quorate bucket 'it'\\''s' conflict=MODE changesSeconds=1d$/],
   ] as const)
     expect(await answer).toMatchObject({ code, detail: expect.stringMatching(cause) as unknown })
 })

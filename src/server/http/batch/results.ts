@@ -24,7 +24,7 @@ import { jsonInteger } from '../../../extensions/data-types/model/counter.ts'
 import { judgeConditions } from '../requests/conditions.ts'
 import { whyMalformed, whyPreconditionFailed } from '../errors/preconditions.ts'
 import type { Decoder } from '../requests/decoder.ts'
-import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../errors/failures.ts'
+import { needsConfiguring, problemOfFailure, problemOfMiss, refusalOfRejected } from '../errors/failures.ts'
 import { type Problem, PROBLEMS } from '../errors/problems.ts'
 import { readableClock } from '../responses/readable-clock.ts'
 import { explainOf, formatReceipt, type Receipted } from '../responses/receipt.ts'
@@ -50,12 +50,12 @@ export interface Result {
 /** State shared by the results of one response. */
 export interface ResultScope {
   readonly node: NodeApi
+  readonly service: KvService
   readonly space: ResponseSpace
 }
 
 /** State shared by the operations of one batch. */
 export interface BatchScope extends ResultScope {
-  readonly service: KvService
   readonly decoder: Decoder
 }
 
@@ -111,7 +111,7 @@ export function getResult(
 ): Result {
   if (outcome.type === 'found') return withReceipt(foundResult(scope, asked, resolves, outcome), scope, asked, outcome)
   if (outcome.type !== 'not-found') return failureResult(scope, asked, outcome)
-  const result = problemResult(problemOfMiss(lease))
+  const result = problemResult(problemOfMiss(lease, needsConfiguring(scope.service.newBuckets, asked.request.bucket)))
   if (outcome.context !== null) result['context'] = outcome.context
   return withReceipt(result, scope, asked, outcome)
 }

@@ -2,6 +2,7 @@
 // own errors describe one branch of a union at a time ("must be equal to constant"), so this walks the schema instead.
 
 import { Value } from 'typebox/value'
+import { meantName } from '../../../support/spelling/match.ts'
 import { nearMissOf } from './misspellings.ts'
 import { quoted } from './wording.ts'
 
@@ -70,7 +71,7 @@ function mismatchesOfObject(schema: RequestSchema, given: ReadonlyMap<string, un
 
 function unknownProperties(names: readonly string[], known: readonly string[], path: string): Mismatch {
   const shown = names.slice(0, NAMED_PROPERTIES_MAX).map((name) => {
-    const nearest = nearMissOf(name, known)
+    const nearest = nearMissOf(name, known) ?? meantName(name, known)
     return nearest === undefined ? quoted(name) : `${quoted(name)} (did you mean ${nearest}?)`
   })
   if (names.length > shown.length) shown.push(`and ${names.length - shown.length} more`)

@@ -17,6 +17,7 @@ import type {
   UpdatedResult,
   WatchResult,
 } from '../../service/requests.ts'
+import type { NewBuckets } from '../../service/new-buckets.ts'
 import { isEmbeddedByAllowedPage, varyingBy } from '../requests/allowed-origins.ts'
 import { selectRange } from '../requests/byte-range.ts'
 import { formatHttpDate, isUnchangedSince, judgeConditions } from '../requests/conditions.ts'
@@ -24,7 +25,7 @@ import { whyMalformed, whyPreconditionFailed } from '../errors/preconditions.ts'
 import { withFixedQuorum } from '../errors/missed-quorums.ts'
 import type { BodyBudget } from '../requests/body-budget.ts'
 import { SMALL_BODY_BYTES } from '../limits.ts'
-import { NO_ROOM, problemOfFailure, problemOfMiss } from '../errors/failures.ts'
+import { needsConfiguring, NO_ROOM, problemOfFailure, problemOfMiss } from '../errors/failures.ts'
 import { type HttpKeyRequest, keyPath } from '../requests/key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
 import { OPTIONS } from '../options.ts'
@@ -78,6 +79,7 @@ export function getResponse(
   request: HttpKeyRequest,
   outcome: (FoundResult | NotFoundResult | Failure) & { readonly lease?: LeaseResult },
   readable?: ReadableClock,
+  newBuckets: NewBuckets | null = null,
 ): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
   const { lease } = outcome
@@ -89,7 +91,7 @@ export function getResponse(
       return foundResponse(node, request, outcome, headers, readable)
     case 'not-found':
       addContext(headers, outcome.context, readable)
-      return problemResponse(headers, problemOfMiss(lease))
+      return problemResponse(headers, problemOfMiss(lease, needsConfiguring(newBuckets, request.params.bucket)))
     case 'context-too-large':
       return problemResponse(headers, { code: outcome.type, detail: 'the key’s causal context does not fit in 4 KiB' })
     default:
@@ -98,8 +100,13 @@ export function getResponse(
 }
 
 /** The answer of a long poll is that of a GET. */
-export function watchResponse(node: NodeApi, request: HttpKeyRequest, result: WatchResult): KeyResponse {
-  if (result.type !== 'found') return getResponse(node, request, withFixedQuorum(result))
+export function watchResponse(
+  node: NodeApi,
+  request: HttpKeyRequest,
+  result: WatchResult,
+  newBuckets: NewBuckets | null,
+): KeyResponse {
+  if (result.type !== 'found') return getResponse(node, request, withFixedQuorum(result), undefined, newBuckets)
   const { context, receipt } = result
   return getResponse(node, request, context === null ? { type: 'context-too-large', receipt } : { ...result, context })
 }

@@ -171,7 +171,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   const get = handler(
     parseGet,
     (parsed): Promise<GetResult> => ('leaseMs' in parsed ? service.leaseRead(parsed) : service.call('get', parsed)),
-    getResponse,
+    (_node, request, outcome, readable) => getResponse(node, request, outcome, readable, service.newBuckets),
   )
   const put = handler(parsePut, (parsed) => service.call('put', parsed), putResponse)
   // Buckets that are not atomic ignore the Idempotency-Key of a DELETE, even a malformed one, unless the Node client made it.

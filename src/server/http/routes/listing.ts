@@ -8,7 +8,7 @@ import { KEY_BYTES_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, OPERATION_TIMEOUT_MS
 import type { ListRequest } from '../../service/requests.ts'
 import type { AppParts } from '../app-parts.ts'
 import { jsonDoc } from '../openapi/docs.ts'
-import { NO_ROOM, problemOfListing, refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
+import { namedBucket, NO_ROOM, problemOfListing, refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
 import type { Sent } from '../errors/missed-quorums.ts'
 import { callerOf } from '../connections/incoming-request.ts'
 import { PAGE_BYTES_MAX, SMALL_BODY_BYTES } from '../limits.ts'
@@ -21,7 +21,7 @@ import { type Problem, refusalOf, sendProblem } from '../errors/problems.ts'
 import { readFlag, readLevel, readOption, readTrace } from '../requests/request-headers.ts'
 import { BucketPath, ListQuery, PageJson } from '../openapi/schemas.ts'
 
-type ListingRouteDeps = Pick<AppParts, 'service' | 'responses' | 'scheduler' | 'lowPriority'>
+type ListingRouteDeps = Pick<AppParts, 'node' | 'service' | 'responses' | 'scheduler' | 'lowPriority'>
 
 const PAGE_DOC = jsonDoc('One page of keys.', PageJson)
 
@@ -111,7 +111,7 @@ type Page = Buffer | Problem
  * old generation meanwhile. Whatever such a frame has referred to stays in memory until the next major collection.
  */
 async function buildPage(
-  { service, responses, scheduler }: ListingRouteDeps,
+  { node, service, responses, scheduler }: ListingRouteDeps,
   listing: ListRequest,
   room: PageRoom,
   { request, raw }: FastifyReply,
@@ -121,7 +121,7 @@ async function buildPage(
   if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
   const sent = request as Sent
   if (outcome.type !== 'page')
-    return problemOfListing(outcome, listing.bucket, sent, !listing.lines && !listing.salvage)
+    return problemOfListing(outcome, namedBucket(node, listing.bucket), sent, !listing.lines && !listing.salvage)
   const reserve = responses.openFor(raw)
   if (outcome.exported !== undefined) {
     const body = pageOfLines(outcome, outcome.exported)

@@ -8,7 +8,14 @@ import { deletePrefixPage, type PrefixDeletionDeps, type PrefixFailure } from '.
 import { noteForAudit } from '../audit.ts'
 import { jsonDoc } from '../openapi/docs.ts'
 import { type Sent, withFixedQuorum } from '../errors/missed-quorums.ts'
-import { problemOfFailure, problemOfListing, refusalOfRejected, STANDBY } from '../errors/failures.ts'
+import {
+  type NamedBucket,
+  namedBucket,
+  problemOfFailure,
+  problemOfListing,
+  refusalOfRejected,
+  STANDBY,
+} from '../errors/failures.ts'
 import { callerOf } from '../connections/incoming-request.ts'
 import { jsonRoutes } from './json-routes.ts'
 import { OPTIONS, schemasOf } from '../options.ts'
@@ -98,7 +105,7 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
       if (!isDryRun) noteForAudit(request, { kind: 'deletion', deleted })
       if (result.type === 'deleted')
         return { deleted: result.deleted, cursor: result.cursor, ...(result.hintsPending && { hintsPending: true }) }
-      const problem = problemOf(result, bucket, { raisesQuorums: (r ?? w) !== undefined })
+      const problem = problemOf(result, namedBucket(deps.node, bucket), { raisesQuorums: (r ?? w) !== undefined })
       const key = result.type === 'not-deleted' ? result.key : undefined
       const fields = { ...problem.fields, key, deleted: 0, ...(result.type !== 'bad-cursor' && { cursor }) }
       throw new Refusal(problem.code, problem.detail, { fields, headers: problem.headers ?? {} })
@@ -118,7 +125,7 @@ const checkSelection: preValidationHookHandler = ({ query, headers }, _reply, do
   done(new Refusal('bad-header', detail, { fields: { header } }))
 }
 
-function problemOf(failure: PrefixFailure, bucket: string, sent: Sent): Problem {
+function problemOf(failure: PrefixFailure, bucket: NamedBucket, sent: Sent): Problem {
   switch (failure.type) {
     case 'rejected':
       return refusalOfRejected(failure)

@@ -71,7 +71,9 @@ export function transactionRoute(app: FastifyInstance, deps: TransactionRouteDep
   ): Buffer => {
     const space = new ResponseSpace(format, responses.openFor(reply.raw))
     const results = outcomes.map((outcome, index) => {
-      const encoded = format.encodeResult(operationResult({ node, space }, entries[index] as TransactionEntry, outcome))
+      const encoded = format.encodeResult(
+        operationResult({ node, service, space }, entries[index] as TransactionEntry, outcome),
+      )
       const fits = outcome.type !== 'found' || space.take(encoded.length)
       return fits ? encoded : format.encodeResult(problemResult(RESULT_TOO_LARGE))
     })

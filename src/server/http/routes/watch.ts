@@ -89,7 +89,7 @@ function isKnown(state: WatchedState, id: string | undefined): boolean {
  * just been cut off from the other replicas and missed a change.
  */
 function polling(
-  { node, streams, request, reply, after, close, readAgain, count, onSent }: Exchange,
+  { node, service, streams, request, reply, after, close, readAgain, count, onSent }: Exchange,
   waitMs: number,
 ): Responder {
   /** The 304 for a client that looks gone. It is prepared early, so that the value, which may be large, is not kept. */
@@ -119,7 +119,8 @@ function polling(
   return {
     onResult: (result) => {
       if (isState(result)) count(result)
-      if (!isState(result) || !isKnown(result, after)) return answer(() => watchResponse(node, request, result), result)
+      if (!isState(result) || !isKnown(result, after))
+        return answer(() => watchResponse(node, request, result, service.newBuckets), result)
       unchanged = unchangedResponse(node, request, result)
       if (isOver) stopWaiting()
     },

@@ -10,7 +10,7 @@ import {
   settingsWhere,
 } from '../../../core/membership/bucket-settings.ts'
 import { parseBoolean, parseDuration, parseSize, unquote } from '../../../support/config/units.ts'
-import { BUCKET_SETTING_SEPARATORS, namesFor, plainName } from '../../../support/spelling/match.ts'
+import { BUCKET_SETTING_SEPARATORS, meantName, namesFor, plainName } from '../../../support/spelling/match.ts'
 import { SYNONYMS } from '../../../support/spelling/synonyms.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
@@ -56,10 +56,13 @@ export function suggestPropertiesForOptions(command: Command): void {
   const outputError = command.configureOutput().outputError?.bind(null)
   const withSuggestion = (text: string): string => {
     const [error, word = '', name = '', inline] = /^error: unknown option '(--?([\w-]+)(?:=(.*))?)'/.exec(text) ?? []
-    if (propertyOf(name) === undefined) return text
+    const isNearAnOption = text.includes('Did you mean')
+    const nearProperty = isNearAnOption ? undefined : meantName(name, PROPERTIES)
+    const meant = propertyOf(name) === undefined ? nearProperty : name
+    if (meant === undefined) return text
     const next = command.args[command.args.indexOf(word) + 1]
     const value = inline ?? (next === undefined || next.startsWith('-') ? '<value>' : next)
-    return `${error}\n(Did you mean ${name}=${value}? A property takes no dashes.)`
+    return `${error}\n(Did you mean ${meant}=${value}? A property takes no dashes.)`
   }
   command.configureOutput({ outputError: (text, write) => outputError?.(withSuggestion(text), write) })
 }
@@ -71,7 +74,8 @@ export function parseChanges(pairs: readonly string[], io: CommandIo): Record<st
     const name = propertyOf(given)
     if (name === undefined) {
       const problem = given === '' ? `${quote(pair)} is not property=value` : `there is no property ${quote(given)}`
-      const meant = PROPERTY_CHOICES.filter((choice) => choice.endsWith(`=${pair}`)).join(' or ')
+      const choices = PROPERTY_CHOICES.filter((choice) => choice.endsWith(`=${pair}`))
+      const meant = meantName(given, PROPERTIES) ?? choices.join(' or ')
       const advice = meant === '' ? `the properties are ${PROPERTIES.join(', ')}` : `did you mean ${meant}?`
       throw new UsageError(`${problem}; ${advice}`)
     }

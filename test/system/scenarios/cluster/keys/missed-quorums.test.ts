@@ -149,7 +149,7 @@ async function ask(
   }
   const wording: Wording = (sent) =>
     method === 'list'
-      ? problemOfListing(outcome as ListingShortfall, BUCKET, sent).detail
+      ? problemOfListing(outcome as ListingShortfall, { name: BUCKET, configured: true }, sent).detail
       : problemOfFailure(outcome as Failure, sent).detail
   if (time.now - began < TIMEOUT_MS * 0.9) expect(wording({})).not.toMatch(/time/)
   return wording
