@@ -31,6 +31,7 @@ test('times, archives and legacy encodings need no Temporal, SQLite or full ICU'
 
   expect(await put(url, 'dated', 'x', { 'quorate-expires': '2090-01-02T03:04:05+01:00' })).toBe(201)
   await quorate('archive points --once')
+  await quorate(`history points --from 2020-01-08T14:30:00Z --url ${url}`)
   await quorate('restore points --at 2089-01-01T00:00:00Z --bucket b --into copy')
   const restored = await fetch(`${url}/v1/kv/copy/dated`)
   expect([await restored.text(), restored.headers.get('quorate-expires')]).toEqual(['x', '2090-01-02T02:04:05.000Z'])

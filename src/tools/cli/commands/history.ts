@@ -1,6 +1,6 @@
 // `quorate history`: lists the points of an archive, or the states of one key in them.
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { CommandError } from '../../command/exit-status.ts'
 import type { Stretch } from '../../transfer/archive/history.ts'
 import { time, TIME_HELP } from '../arguments/flag-values.ts'
@@ -15,6 +15,9 @@ export function register(command: Command, io: CommandIo): void {
     .option('--from <time>', 'leave out the points that ended earlier', time)
     .option('--to <time>', 'leave out the points that began later', time)
     .option('--json', 'print JSON')
+    // A script may give this command the options that it gives to `archive`, `restore` and `undo`.
+    .addOption(new Option('--url <address>').hideHelp())
+    .on('option:url', () => warn(io, '--url has no effect on "quorate history"'))
     .addHelpText('after', `\n${TIME_HELP}\nThe deleted keys of a point include those that have expired.`)
     .action((directory: string, bucket?: string, key?: string) =>
       showHistory(io, command.optsWithGlobals(), directory, bucket, key),
