@@ -19,7 +19,8 @@
 // Invariant: every step reads the source after the previous step has ended, so no key goes backwards.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { feedRequest } from '../../clients/client/transport/http.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { bucketPath, feedRequest } from '../../clients/client/transport/http.ts'
 import { expectJson, problemIn } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { BODY, type ChangePage } from '../command/bodies.ts'
@@ -32,6 +33,7 @@ import type { Bucket } from './buckets.ts'
 import type { ClusterConnection } from './cluster-connection.ts'
 import type { Warn } from './environment.ts'
 import { valuesIn } from './key-store.ts'
+import { followedIn, SettingsFollower } from './mirror-settings.ts'
 import type { MirrorState, StateStore } from './mirror-state.ts'
 import { generationOf, type MirrorTarget, standbyStateOf } from './mirror-target.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
@@ -72,7 +74,7 @@ const PAGE_KEYS = 1000
 const GROUP_KEYS = 100
 /** The longest time that a poll of the feed waits for a change. */
 const WAIT_MS = 5000
-/** How often the mirror checks the target's standby epoch, and compares the keys in doubt with the source. */
+/** How often the mirror checks the target's standby epoch, the source's settings and the keys in doubt. */
 const RECHECK_MS = 1000
 /** How often the mirror checks for a failover while a step lasts. */
 const WATCH_MS = 2000
@@ -131,7 +133,8 @@ export class MirrorLoop {
   /** With `--once`: whether the source had hints when the second pass began. */
   hintsPending = false
   readonly parts: MirrorParts
-  /** The state that `save` stores, apart from the keys that `target` holds in doubt or has skipped. */
+  readonly settings: SettingsFollower
+  /** The state that `save` stores, apart from what `target` and `settings` hold. */
   readonly #state: { -readonly [Field in keyof MirrorState]: MirrorState[Field] } & { syncedAtMs: number }
   /** Whether the target may have keys that the prune's listing does not show. */
   #mayHideKeys: boolean
@@ -155,6 +158,7 @@ export class MirrorLoop {
   #recheckAt = 0
   #retrySkippedAt = 0
   #targetCheckAt = 0
+  #settingsCheckAt = 0
 
   constructor(parts: MirrorParts, state: MirrorState, targetHasHints: boolean) {
     this.parts = parts
@@ -162,6 +166,8 @@ export class MirrorLoop {
     this.#state = { ...state, cursor: fromStart ? null : state.cursor, syncedAtMs: state.syncedAtMs ?? Date.now() }
     this.#earlierCursor = fromStart ? state.cursor : null
     this.#mayHideKeys = targetHasHints
+    const recorded = state.sourceSettings ?? followedIn(parts.source.settings)
+    this.settings = new SettingsFollower(parts.to.connection, parts.target.bucket.name, recorded, parts.warn)
     for (const key of state.doubts) parts.target.doubts.add(key)
     for (const key of state.skipped) parts.target.skipped.set(key, '')
     if (this.#state.cursor === null) this.fullCopies++
@@ -226,6 +232,7 @@ export class MirrorLoop {
     if (performance.now() >= this.#targetCheckAt) await this.#checkTarget()
     if (target.doubts.size > DOUBTS_MAX && (!options.once || this.#wholeSince !== null)) await delay(RECHECK_MS)
     else await this.#copyPage()
+    if (performance.now() >= this.#settingsCheckAt) await this.#followSettings()
     if (target.doubts.size > 0 && performance.now() >= this.#recheckAt) await this.#recheck()
     if (performance.now() >= this.#retrySkippedAt) await this.#retrySkipped()
     if (this.#pruneCursor !== undefined && this.#passes > 0) await this.#prunePage(this.#pruneCursor)
@@ -236,7 +243,21 @@ export class MirrorLoop {
     const awaitsDoubts = target.doubts.size > 0 && !isTargetIncomplete
     if (!options.once || !isCopied || awaitsDoubts) return true
     for (const { connection, ask } of [from, to]) await ask(connection.confirm())
+    await this.#followSettings({ isLast: true })
     return await this.#checkTarget()
+  }
+
+  async #followSettings({ isLast = false } = {}): Promise<void> {
+    const { from, to, source } = this.parts
+    const settings = await from.ask(from.connection.get(bucketPath(source.name), BODY.settings))
+    this.#settingsCheckAt = performance.now() + RECHECK_MS
+    const current = followedIn(settings)
+    // A deleted bucket shows the default settings, which have no feed. The next page then ends the mirror.
+    if (!settings.changesSeconds || !(isLast || this.settings.isDue(current))) return
+    await this.#checkSourceGeneration()
+    const earlier = this.settings.recorded
+    await to.ask(this.settings.follow(current, this.#state.epoch))
+    if (!isDeepStrictEqual(earlier, this.settings.recorded)) await this.save()
   }
 
   /** Stores the mirror's state. `writing` are the keys that are about to be written, which are stored as in doubt. */
@@ -244,7 +265,8 @@ export class MirrorLoop {
     const { to, store, target } = this.parts
     const doubts = [...new Set([...target.doubts, ...writing])]
     const cursor = this.#state.cursor ?? this.#expiredCursor
-    const state = { ...this.#state, cursor, doubts, skipped: [...target.skipped.keys()] }
+    const skipped = [...target.skipped.keys()]
+    const state = { ...this.#state, cursor, doubts, skipped, sourceSettings: this.settings.recorded }
     // A run that ends before it has returned to the earlier cursor loses it.
     const isLosing = this.#earlierCursor !== null
     return to.ask(store.save(isLosing ? { ...state, needsPrune: true, provenGeneration: undefined } : state))

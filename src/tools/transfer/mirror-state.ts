@@ -11,6 +11,7 @@ import { type Answer, expectSuccess } from '../command/answers.ts'
 import { flagAt, jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
 import { listPages, readResults } from './bucket-reader.ts'
 import type { ClusterConnection } from './cluster-connection.ts'
+import { followedIn, type FollowedSettings } from './mirror-settings.ts'
 
 export interface MirrorState {
   /** The feed cursor up to which the target has acknowledged every change. Null if nothing has been copied. */
@@ -34,6 +35,8 @@ export interface MirrorState {
    * generation, and no rollback or loss was seen since. A key that only the target has was then deleted in the source.
    */
   readonly provenGeneration?: number | undefined
+  /** The source's TTL and quota, as far as the target has followed them (`mirror-settings.ts`). */
+  readonly sourceSettings?: FollowedSettings | undefined
 }
 
 /** The head record of one shard's state. */
@@ -101,6 +104,7 @@ export class StateStore {
       state = objectOf(Buffer.concat(parts))
     }
     if (!state.has('cursor')) return 'damaged'
+    const sourceSettings = jsonObject(state.get('sourceSettings'))
     return {
       cursor: textAt(state, 'cursor'),
       doubts: textsAt(state, 'doubts'),
@@ -112,6 +116,7 @@ export class StateStore {
       sourceGeneration: numberAt(state, 'sourceGeneration') ?? undefined,
       needsPrune: flagAt(state, 'needsPrune') || undefined,
       provenGeneration: numberAt(state, 'provenGeneration') ?? undefined,
+      sourceSettings: sourceSettings.size === 0 ? undefined : followedIn(Object.fromEntries(sourceSettings)),
     }
   }
 

@@ -14,7 +14,7 @@ import { escapeText, quote } from '../command/text.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import { holdsKeys } from './bucket-reader.ts'
 import { BucketWriter, type Outcome } from './bucket-writer.ts'
-import { type Bucket, configuredBuckets, isStandby, lookUpBucket } from './buckets.ts'
+import { type Bucket, configuredBuckets, isStandby, lookUpBucket, type Settings } from './buckets.ts'
 import type { ClusterConnection } from './cluster-connection.ts'
 import type { Warn } from './environment.ts'
 import { concernsKey, type Deletion, isAbsent, KeyStore, readInGroups } from './key-store.ts'
@@ -48,8 +48,10 @@ export async function prepareTarget(connection: ClusterConnection, { name, setti
 
 /** See `core/membership/standby.ts`. */
 export interface StandbyState {
-  readonly isStandby: boolean
   readonly epoch: number
+  readonly settings: Settings
+  /** The ETag of the settings. */
+  readonly etag: string
 }
 
 /** Nodes learn of a change at slightly different times, so `all` returns the latest state that any of them reports. */
@@ -60,7 +62,8 @@ export async function standbyStateOf(
 ): Promise<StandbyState> {
   const stateIn = (answer: Answer): StandbyState => {
     const settings = expectJson(answer, BODY.settings)
-    return { isStandby: isStandby({ settings }), epoch: Number(answer.headers.get('quorate-standby-epoch') ?? -1) }
+    const epoch = Number(answer.headers.get('quorate-standby-epoch') ?? -1)
+    return { epoch, settings, etag: answer.headers.get('etag') ?? '' }
   }
   const first = await connection.askWithQuorum(bucketPath(bucket))
   const others = nodes === 'all' ? await connection.askEach(bucketPath(bucket)) : []
@@ -72,7 +75,7 @@ export async function standbyStateOf(
 /** Returns the bucket's standby epoch. Throws unless it is a standby. */
 export async function requireStandby(connection: ClusterConnection, bucket: string): Promise<number> {
   const state = await standbyStateOf(connection, bucket, 'all')
-  if (state.isStandby) return state.epoch
+  if (isStandby(state)) return state.epoch
   throw new CommandError(
     `the bucket ${quote(bucket)} is not a standby, so its clients may be writing it, and the mirror leaves it as it is. After a failover or a move, this mirror is no longer needed. If the source should overwrite this bucket, run this in the target: quorate bucket ${shellWord(bucket)} standby=true`,
   )

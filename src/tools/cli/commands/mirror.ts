@@ -17,6 +17,9 @@ To fail over or finish a move, stop the writers and the mirror, run it again wit
 the target standby=false, and switch the applications. To switch a Redis database to another
 bucket, restart the nodes with --resp-databases 0=NEW.
 
+When the source's TTL or quota changes, the mirror makes the same change on a target that still
+has the earlier value. That needs the scope admin in the target.
+
 If the target bucket was deleted, the mirror creates it and copies all keys again. If the target
 cluster was created again, the mirror exits, and the next run fills it. A target that was not a
 standby all the time needs --prune, and so does an expired cursor if the source has lost keys.

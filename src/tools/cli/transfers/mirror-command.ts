@@ -100,7 +100,7 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
 }
 
 /** The reasons for which the target may differ from the source, although the mirror has caught up. */
-function flawsOf({ parts: { source, target }, hintsPending, needsPrune }: MirrorLoop): string[] {
+function flawsOf({ parts: { source, target }, settings, hintsPending, needsPrune }: MirrorLoop): string[] {
   const { skipped, doubts } = target
   return [
     skipped.size > 0 && `${counted(skipped.size, 'key')} could not be copied; fix the cause and run the mirror again`,
@@ -109,7 +109,8 @@ function flawsOf({ parts: { source, target }, hintsPending, needsPrune }: Mirror
     hintsPending && `source: ${hintsWarning(source.name, 'the target may lack them')}`,
     needsPrune &&
       'the target may have keys that the source has deleted or lost; back up the target if you need them, and run the mirror with --once --prune',
-  ].filter((flaw) => flaw !== false)
+    settings.flaw,
+  ].filter((flaw) => typeof flaw === 'string')
 }
 
 function describe({ counts: { written, deleted, unchanged }, skipped }: MirrorTarget): string {
