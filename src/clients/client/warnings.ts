@@ -37,6 +37,11 @@ export class Warnings {
     this.#warn('QUORATE_HINTS_PENDING', bucket, `${effect}; call it again when all members are up`)
   }
 
+  otherWriter(bucket: string): void {
+    const effect = 'has its value of standby on too few members, so its earlier writer may go on through the others'
+    this.#warn('QUORATE_OTHER_WRITER', bucket, `${effect}; stop that writer, or repeat the call when they are back`)
+  }
+
   /** Warns that an existing bucket has kept its settings. `keeper` names the option or call that kept them. */
   settingsKept(bucket: string, differences: readonly string[], keeper: string): void {
     if (differences.length === 0) return

@@ -69,3 +69,10 @@ test('a mirror’s write needs the present standby epoch', async () => {
   await node.putBucket('target', { standby: true })
   expect([await put(1), await put(3)]).toEqual(['409 not-standby', 204])
 })
+
+test('only the answer to a request that names standby has a verdict on the other writer', async () => {
+  const verdictOf = async (payload: object): Promise<unknown> =>
+    (await app.inject({ method: 'PUT', url: '/v1/buckets/lone', payload })).headers['quorate-other-writer']
+  for (const standby of [true, false, false]) expect(await verdictOf({ standby })).toBe('stopped')
+  expect(await verdictOf({ ttlSeconds: 5 })).toBeUndefined()
+})

@@ -98,6 +98,29 @@ test('replace --wait fails when its replacement is cancelled', async () => {
   expect(await membersAt(url)).toContain('node-2')
 })
 
+test('a promotion exits with 4 while a mirror can go on through the members that it has not reached', async () => {
+  const cluster = await clusterOf(3)
+  const cli = (at: number, line: string) => runCli([...line.split(' '), '--url', cluster.node(at).url])
+  await cli(0, 'bucket old mode=lww changesSeconds=1h')
+  await cli(0, 'bucket new mode=lww standby=true')
+  const mirror = quorate('mirror --bucket old --into new', cluster.node(1).url)
+  await mirror.says('caught up')
+  await cluster.partition([0], [1, 2])
+  const { status, stdout, stderr } = await cli(0, 'bucket new standby=false --json')
+  expect([status, stderr]).toEqual([4, saying(/node-1, node-2.*a mirror may still write/s)])
+  expect(JSON.parse(stdout)).toMatchObject({ conflict: 'lww', warnings: [saying('are absent')] })
+  expect(await cli(0, 'put new own v -w 1')).toMatchObject({ status: 0 })
+  await cli(1, 'put old late v')
+  await expect.poll(() => cli(1, 'get new late'), POLL).toMatchObject({ status: 0 })
+
+  await cluster.heal()
+  expect(await cli(0, 'bucket new standby=false')).toMatchObject({ status: 0, stderr: '' })
+  expect(await mirror.ended).toEqual({ status: 1, output: saying('has stopped being a standby') })
+  await cluster.kill(2)
+  for (const standby of [true, false])
+    expect(await cli(0, `bucket new standby=${standby}`)).toMatchObject({ status: 0 })
+})
+
 test('neither a closed pipe nor a signal makes a command succeed early', async () => {
   const cluster = await clusterOf(1)
   const [url] = cluster.urls

@@ -102,3 +102,28 @@ test.for([
   const ran = await runCli(['bucket', '--url', node.url, 'b', ...words.split(' ')])
   expect(ran).toEqual({ status: 2, stdout: '', stderr: saying(hint) })
 })
+
+test.for([
+  [{ standby: false }, 'possible', 0, 4],
+  [{ standby: true }, 'possible', 1, 4],
+  [{ standby: false }, 'stopped', 2, 0],
+  [{ standby: false }, 'missing', 0, 0],
+  [{ standby: false, w: 'one' }, 'missing', 1, 0],
+  [{ standby: false }, 'missing', 2, 4],
+  [{ standby: false, n: 1 }, 'missing', 1, 4],
+  [{ standby: true }, 'missing', 1, 0],
+  [{ standby: true, w: 'one' }, 'missing', 1, 4],
+] as const)(
+  'a change to %j whose verdict is %s, with %i of 3 members absent, exits with %i',
+  async ([settings, verdict, absent, status]) => {
+    const members = ['a', 'b', 'c'].map((name, at) => ({ name, reachableFrom: at < absent ? 'nowhere' : 'here' }))
+    const headers = verdict === 'missing' ? {} : { 'quorate-other-writer': verdict }
+    node = await fakeNode(({ method }) =>
+      method === 'PUT' ? { status: 200, headers, body: { n: 3, ...settings } } : { status: 200, body: { members } },
+    )
+    const ran = await runCli(['bucket', 'b', `standby=${settings.standby}`, '--url', node.url])
+    expect(ran).toMatchObject({ status, stdout: saying('standby') })
+    expect(ran.stderr.includes('are absent')).toBe(absent > 0)
+    expect(ran.stderr.includes(settings.standby ? 'clients may still' : 'a mirror may still')).toBe(status === 4)
+  },
+)

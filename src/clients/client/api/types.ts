@@ -107,9 +107,9 @@ export interface ClientOptions {
   readonly contextBytesMax?: number | undefined
   /**
    * With `false`, the client emits no process warning with one of these codes: `QUORATE_INEXACT_CONDITION`,
-   * `QUORATE_RESERVED_KEY`, `QUORATE_SETTINGS_KEPT`, `QUORATE_HINTS_PENDING` and `QUORATE_NO_CLUSTER`. It still emits
-   * `QUORATE_LOCK_TTL` and `QUORATE_TWO_CLUSTERS`. By default, a warning about a bucket comes once, and a client gives
-   * at most 1000 of them.
+   * `QUORATE_RESERVED_KEY`, `QUORATE_SETTINGS_KEPT`, `QUORATE_HINTS_PENDING`, `QUORATE_OTHER_WRITER` and
+   * `QUORATE_NO_CLUSTER`. It still emits `QUORATE_LOCK_TTL` and `QUORATE_TWO_CLUSTERS`. By default, a warning about a
+   * bucket comes once, and a client gives at most 1000 of them.
    */
   readonly warnings?: boolean | undefined
 }

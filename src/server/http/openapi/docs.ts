@@ -110,6 +110,10 @@ const ALL = {
     '0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent.',
   ),
   'Quorate-Standby-Epoch': count('Rises whenever the setting `standby` or Quorate-Generation changes.'),
+  'Quorate-Other-Writer': word(
+    ['stopped', 'possible'],
+    'If an administrator’s request names `standby`: whether enough members have the value to stop the other writer. That is the mirror after `false`, and clients with the bucket’s `w` and `sloppy` after `true`. The change is kept in both cases, and the request may be repeated.',
+  ),
   'Quorate-Narrows': flag('Present if all members accept the contexts that the Node client gives to combined calls.'),
   'Quorate-Fences': count('Present if all members take Quorate-Fence: the node’s time, in milliseconds since 1970.'),
   'Quorate-Hedges': flag('Present if all members take Quorate-Hedge-Generation.'),

@@ -6,7 +6,7 @@ import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson, failure } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { BODY, type ShownSettings } from '../../command/bodies.ts'
-import { escapeText, quote } from '../../command/text.ts'
+import { quote } from '../../command/text.ts'
 import {
   placeOfValues,
   PRESETS,
@@ -30,6 +30,7 @@ import type { NodeClient } from '../connection/node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../connection/node-command.ts'
 import { sizesOf } from '../admin/bucket-sizes.ts'
 import { warnAboutBucket } from '../admin/replica-shortage.ts'
+import { reportStandbyChange } from '../admin/standby-change.ts'
 
 /** These are subcommands in other tools, but would be taken for bucket names here. */
 const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop|clear)$/
@@ -43,6 +44,9 @@ It ignores standby, which only "quorate bucket <bucket> standby=…" changes.
 With --json, each of "buckets" has a "name", its "changes", and the "action"
 create, change or keep. Omitted settings keep their values, except in an entry
 of a listing.
+
+standby=… waits for no member. If those that it has reached are too few to stop
+the bucket's other writer, it keeps the change and exits with 4.
 
 The keys and bytes are estimates for one copy. With --json, the list has them in
 "sizes", and a single bucket has only its settings.`
@@ -143,21 +147,11 @@ function aboutFirstWrite(policy: string | undefined): string {
 }
 
 async function configureBucket(node: NodeClient, io: CommandIo, bucket: string, changes: object): Promise<void> {
-  const settings = await node.askJson('PUT', bucketPath(bucket), BODY.settings, { json: changes })
+  const answer = await node.ask('PUT', bucketPath(bucket), { json: changes })
+  const settings = expectJson(answer, BODY.settings, node.isJson)
   await showSettings(node, io, settings)
   await warnAboutBucket(node, io, bucket, settings.n)
-  if ('standby' in changes) await warnOfAbsentMembers(node, io)
-}
-
-/** A failover cannot wait for members, but the operator must know which of them may still accept the wrong writer. */
-async function warnOfAbsentMembers(node: NodeClient, io: CommandIo): Promise<void> {
-  const cluster = await node.lookUp('/v1/cluster', BODY.cluster)
-  const absent = cluster?.members.filter(({ reachableFrom }) => reachableFrom !== 'here').map(({ name }) => name) ?? []
-  if (absent.length > 0)
-    warn(
-      io,
-      `these members are absent, and keep the earlier value of standby until they are back: ${escapeText(absent.join(', '))}`,
-    )
+  if ('standby' in changes) await reportStandbyChange(node, io, { bucket, answer, settings })
 }
 
 async function dropKeys(

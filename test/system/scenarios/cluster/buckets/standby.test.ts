@@ -1,6 +1,8 @@
-// A member has missed a change of `standby`. It learns of it from the replicas, and must then refuse the write.
+// Members have missed a change of `standby`. One that learns of it from the replicas must refuse the write, and the change
+// must say whether those that are cut off can go on writing.
 
 import { expect, test } from 'vitest'
+import type { BucketSettings } from '../../../../../src/core/membership/bucket-settings.ts'
 import { BUCKET, KEY, nodeOf, Scenario } from '../scenario.ts'
 
 const CASES = [
@@ -53,4 +55,63 @@ test.for(['lww', 'atomic'] as const)('a standby repairs its replicas and expires
   await scenario.until(() => scenario.records(r2) === 1)
   await cluster.time.runFor(60_000)
   expect(await scenario.get(r2)).toMatchObject({ type: 'not-found' })
+})
+
+type Role = 'r0' | 'r1' | 'r2' | 'f' | 'last'
+/** The number of nodes, the bucket before the change, the members that are cut off, and whether the writer goes on. */
+type Split = readonly [nodes: number, bucket: Partial<BucketSettings>, cutOff: readonly Role[], goesOn: boolean]
+
+const SPLITS: readonly Split[] = [
+  [3, { standby: true }, ['r0', 'r1'], true],
+  [3, { standby: true }, ['r0'], false],
+  [3, { standby: true, w: 'one' }, ['r0'], false],
+  [3, { standby: true, w: 'all' }, ['r0', 'r1'], true],
+  [3, { standby: true, n: 1 }, ['r0'], true],
+  [2, { standby: true }, ['r0'], false],
+  [5, { standby: true }, ['r0', 'r1'], true],
+  [5, { standby: true, n: 5 }, ['r0', 'r1'], false],
+  [3, {}, ['r0', 'r1'], true],
+  [3, {}, ['r0'], false],
+  [3, { w: 'one' }, ['r0'], true],
+  [3, { w: 'all' }, ['r0', 'r1'], false],
+  [3, { conflict: 'atomic' }, ['r0', 'r1'], true],
+  [3, { conflict: 'atomic' }, ['r0'], false],
+  [5, {}, ['r0', 'f'], true],
+]
+
+test.for(SPLITS)(
+  'a change says whether the other writer goes on: %i nodes, %j, %j cut off',
+  async ([nodes, bucket, roles, goesOn]) => {
+    const scenario = await Scenario.begin({ nodes, bucket: { conflict: 'lww', ...bucket } })
+    const { cluster } = scenario
+    const cutOff = roles.map((role) => scenario[role])
+    const reached = nodeOf(cluster.hosts.find((host) => !cutOff.includes(host)))
+    const change = async (): Promise<boolean | string> => {
+      const outcome = await cluster.time.runToCompletion(reached.putBucket(BUCKET, { standby: !bucket.standby }))
+      return outcome.type === 'ok' ? outcome.hasOtherWriter === true : outcome.type
+    }
+    const writer = bucket.standby ? ({ mirrorEpoch: 1, w: 'quorum', sloppy: false } as const) : {}
+    const writes = async (): Promise<boolean> => (await scenario.put(scenario.r0, 'v', writer)).type === 'stored'
+    await scenario.cutOff(...cutOff)
+    expect([await change(), await change(), await writes()]).toEqual([goesOn, goesOn, goesOn])
+    await scenario.reunite()
+    expect([await change(), await writes()]).toEqual([false, false])
+  },
+)
+
+test('a change counts the members that have not answered, although they still seem reachable', async () => {
+  const { r0, r1, r2, cluster } = await Scenario.begin({ nodes: 3, bucket: { standby: true } })
+  for (const host of [r1, r2]) cluster.network.cut(r0.name, host.name)
+  const outcome = await cluster.time.runToCompletion(nodeOf(r0).putBucket(BUCKET, { standby: false }))
+  expect(outcome).toMatchObject({ type: 'ok', settings: { standby: false }, hasOtherWriter: true })
+})
+
+test('a change counts the lower w that an absent member still has', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { w: 'one' } })
+  const { r0, r1, cluster } = scenario
+  await scenario.cutOff(r0)
+  await cluster.time.runToCompletion(nodeOf(r1).putBucket(BUCKET, { w: 'quorum' }))
+  const outcome = await cluster.time.runToCompletion(nodeOf(r1).putBucket(BUCKET, { standby: true }))
+  expect(outcome).toMatchObject({ hasOtherWriter: true })
+  expect(await scenario.put(r0, 'v')).toMatchObject({ type: 'stored' })
 })
