@@ -7,7 +7,7 @@
 # The image needs no writable root (`--read-only` works) and no init process; pass `--init` if you start other processes in the container.
 # Without it, a stop signal is also missed while Linux loads Node.js, and has no effect while the node waits for settings from a pipe.
 
-FROM node:26-bookworm-slim AS base
+FROM node:26-trixie-slim AS base
 WORKDIR /app
 COPY package.json package-lock.json ./
 
@@ -22,7 +22,7 @@ RUN node scripts/build/run.js
 FROM base AS dependencies
 RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund
 
-FROM node:26-bookworm-slim
+FROM node:26-trixie-slim
 LABEL org.opencontainers.image.title="Quorate" \
       org.opencontainers.image.description="A leaderless, Dynamo-style quorum key-value store" \
       org.opencontainers.image.licenses="MIT"

@@ -19,10 +19,10 @@ jobs:
       matrix:
         workload: [ordinary, atomic, data-types, buckets, transactions, operator, damage]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: npm ci --no-audit --no-fund

@@ -23,7 +23,7 @@ jobs:
       image: node:26-bookworm
       options: --privileged --init --sysctl net.ipv6.conf.lo.disable_ipv6=0
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The upgrade tests run earlier releases from the history.
           fetch-depth: 0

@@ -9,7 +9,7 @@
 
 services:
   prometheus:
-    image: prom/prometheus:v3.4.1
+    image: prom/prometheus:v3.16.0
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
@@ -28,7 +28,7 @@ services:
         limits: { memory: 1G }
 
   grafana:
-    image: grafana/grafana:12.0.2
+    image: grafana/grafana:13.3.2
     environment:
       GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:?export a password for the user admin}
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/quorate.json
