@@ -15,7 +15,7 @@ import { inSession, type Session } from './parts/session.ts'
 import { startEtcd } from './requests/etcd.ts'
 import { BUILD_PATHS, footprintsOf } from './requests/footprint.ts'
 import { type Contest, measure, profile, type Result } from './requests/measure.ts'
-import { publish, publishSizes } from './requests/publish.ts'
+import { publish, publishRequestCosts } from './requests/publish.ts'
 import { startQuorate, type Tree } from './requests/quorate.ts'
 import { startRedis } from './requests/redis.ts'
 import { selected, type Stage, STAGES } from './requests/rows.ts'
@@ -27,7 +27,7 @@ const NAMES = [...Map.groupBy(ROWS, ({ scenario }) => scenario).values()].map(
   (rows) => `  ${rows.map(({ name }) => name).join(' ')}`,
 )
 const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 9] [--warm-up 20000] [--keys COUNT]
-  [--turn-ms MS] [--profile DIRECTORY] [--write]
+  [--turn-ms MS] [--profile DIRECTORY] [--write] [--write-costs]
 
 A name is "all", "footprint", a row, or the first words of a row. The default is "resp http client". The rows are:
 ${NAMES.join('\n')}`
@@ -43,6 +43,7 @@ const { values: flags, positionals } = readArguments(
       'turn-ms': { type: 'string' },
       profile: { type: 'string' },
       write: WRITE,
+      'write-costs': WRITE,
     },
   },
   USAGE,
@@ -65,11 +66,12 @@ const names = positionals.length === 0 ? ['resp', 'http', 'client'] : positional
 for (const name of names)
   if (name !== 'footprint' && STAGES.every((stage) => selected(stage, [name]).length === 0))
     refuse(`no row's name begins with "${name}"`, USAGE)
-if (flags.write && !names.includes('all') && names.join() !== 'size')
-  refuse('the figures of a table come from one run, so --write needs the name "all", or "size" alone', USAGE)
-if (flags.write && (flags.against ?? 'none') !== 'none')
+const isPublished = flags.write || flags['write-costs']
+if (isPublished && !names.includes('all'))
+  refuse('the figures come from one run, so --write needs the name "all"', USAGE)
+if (isPublished && (flags.against ?? 'none') !== 'none')
   refuse('the manual does not compare Quorate with its own releases, so leave out --against or --write', USAGE)
-const against = flags.write ? 'none' : flags.against
+const against = isPublished ? 'none' : flags.against
 const { commit, version: release } = against ? { commit: against, version: against } : releaseOf()
 const unavailable = commit === 'none' ? null : whyUnavailable(commit)
 if (unavailable !== null) refuse(unavailable, USAGE)
@@ -91,10 +93,8 @@ await inSession(async (session) => {
   if (results.length > 0) report(results)
   const footprints = hasFootprint ? await session.scoped((scope) => footprintsOf(scope, trees)) : []
   if (hasFootprint) process.stdout.write(`\n${footprintTable(footprints)}\n`)
-  if (!flags.write) return
-  if (names.includes('all')) publish(machine, results, footprints)
-  else publishSizes(results)
-  printStatus("The figures are now in the manual and in the planner's costs.")
+  if (flags.write) publish(machine, results, footprints)
+  if (flags['write-costs']) publishRequestCosts(machineLine(), results)
 })
 
 /** All stages run at once and share their rounds, or a slow minute of the machine would pass for the cost of a size. */

@@ -34,6 +34,7 @@ export function publishBlock(name: string, content: string): void {
 export function publishWithCaption(name: string, table: string, rival: string | null = null): void {
   const [, script = '', ...args] = process.argv
   const words = [basename(script, '.ts'), ...args.filter((word) => word !== '--write')]
+  const machine = `${processorName()} with Node ${process.version}`
   const beside = rival === null ? '' : `, beside ${rival}`
-  publishBlock(name, `${table}\n\nFrom \`npm run bench -- ${words.join(' ')}\` on ${processorName()}${beside}.`)
+  publishBlock(name, `${table}\n\nFrom \`npm run bench -- ${words.join(' ')}\` on ${machine}${beside}.`)
 }

@@ -1,4 +1,4 @@
-// Writes the results of the requests benchmark into the manual and the capacity planner.
+// Writes the results of the requests benchmark into the manual, or into the capacity planner.
 
 import { execFileSync } from 'node:child_process'
 import { MEASURED_ROWS, MEASURED_TRAFFIC } from '../../../src/tools/capacity/measured.ts'
@@ -33,12 +33,12 @@ export function publish(machine: string, results: readonly Result[], footprints:
   publishBlock('footprint', footprintTable(footprints))
   publishBlock('others', rowsTable(others, 'none'))
   publishBlock('traffic', trafficTable(results))
-  publishSizes(results)
+  publishBlock('sizes', sizesTable(results))
 }
 
-/** `results` must have the rows `size`. The planner gets the costs of all rows that it has. */
-export function publishSizes(results: readonly Result[]): void {
-  publishBlock('sizes', sizesTable(results))
+/** Makes this machine the planner's reference. `results` must have all rows. */
+export function publishRequestCosts(machine: string, results: readonly Result[]): void {
+  rewrite(COSTS, (source) => source.replace(/(?<=REFERENCE_MACHINE =\s+)'.*'/, () => `'${machine}'`))
   for (const { row, sides } of results) {
     const cost = (field: keyof Trial): number => roundedMedian(valuesOf(sides[0], field))
     if (row.name in MEASURED_ROWS) setCost(`'${row.name}': `, /[\d.]+/, `${cost('cpuMicroseconds')}`)

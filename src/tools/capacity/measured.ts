@@ -1,7 +1,6 @@
-// The measured cost of a record and of a request. CPU times are those of the reference core, which is that of the
-// machine on `docs/reference/performance.md`. `npm run bench -- requests all --write` measures the requests, and
-// rewrites their figures in both files. `npm run torture -- ageing --bundle` measures the process overhead, and
-// `npm run bench -- sizing` the rest.
+// The measured cost of a record and of a request. `npm run bench -- requests all --write-costs` measures the requests,
+// and rewrites their figures and the name of the machine in this file. `npm run torture -- ageing --bundle` measures the
+// process overhead, and `npm run bench -- sizing` the rest.
 
 import { type Growth, growthFactor, growthOf } from './growth.ts'
 import { READ_ALL_RATE } from './traffic.ts'
@@ -41,6 +40,9 @@ export interface CostModel {
   /** Resident memory of a process after long, mixed use, excluding the data. */
   readonly processBytes: number
 }
+
+/** All CPU times are those of one core of this machine, the reference core. */
+export const REFERENCE_MACHINE = 'AMD EPYC, 2 cores, 24 GiB, Linux 7.3.0-fc-v793, Node v24.21.0'
 
 /** The CPU microseconds of one operation, summed over all nodes, by benchmark row. They include no margin. */
 export const MEASURED_ROWS = {

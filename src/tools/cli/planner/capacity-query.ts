@@ -2,7 +2,7 @@
 
 import { Option, type Command } from 'commander'
 import { DISK_VALUE_BYTES_MIN } from '../../capacity/disk-values.ts'
-import { atCoreSpeed, CORE_SPEED, MEASURED } from '../../capacity/measured.ts'
+import { atCoreSpeed, CORE_SPEED, MEASURED, REFERENCE_MACHINE } from '../../capacity/measured.ts'
 import { NODES_MAX, type CapacityQuery } from '../../capacity/plan.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { VALUE_PLACES, type ValuePlace } from '../../../core/membership/bucket-settings.ts'
@@ -155,7 +155,7 @@ export function addCapacityFlags(command: Command): Command {
   option('--network <rate>', 'network bandwidth per node, in bits per second each way', bitRate, 1e9, '1Gbit')
   option(
     '--core-speed <factor>',
-    'speed of a core, as a multiple of the reference core on the capacity page',
+    `speed of a core, as a multiple of one of the reference machine (${REFERENCE_MACHINE})`,
     factor,
     1,
   )

@@ -5,6 +5,7 @@ import type { CacheFit } from '../../capacity/eviction.ts'
 import type { HotKeyRates } from '../../capacity/hot-key.ts'
 import type { NodeLoss } from '../../capacity/loss.ts'
 import { processBudget } from '../../capacity/machine.ts'
+import { REFERENCE_MACHINE } from '../../capacity/measured.ts'
 import {
   type CapacityPlan,
   type CapacityQuery,
@@ -80,6 +81,11 @@ export async function printPlan(
       : [options, other.fleet.nodes, other.fleet.copies, RESOURCE_NAMES[other.tightest]],
   )
   await printTable(io, ['with', 'nodes', 'copies', 'limited by'], others)
+  await printHeading(io, 'Where the costs are from')
+  await printFacts(io, [
+    ['measured on', REFERENCE_MACHINE],
+    ['your cores', `${query.coreSpeed ?? 1} times as fast; --core-speed changes that`],
+  ])
   await printHeading(io, 'How to start it')
   await print(io, settingsOf(query, plan))
 }
