@@ -117,11 +117,15 @@ test('each block that a benchmark publishes by name is on a page', () => {
   expect(names.filter((name) => pagesWith(name).length === 0)).toEqual([])
 })
 
-test.each(['machine', 'headline', 'failures'])('the README repeats the block %s of the performance page', (name) => {
-  const blockOf = (file: string): string | undefined => read(file).split(`<!-- bench ${name} -->`)[1]?.split('<!--')[0]
-  expect(blockOf('README.md')).toMatch(/\d/)
-  expect(blockOf('README.md')).toBe(blockOf('docs/reference/performance.md'))
-})
+test.each(['machine', 'rivals', 'headline', 'failures'])(
+  'the README repeats the block %s of the performance page',
+  (name) => {
+    const blockOf = (file: string): string | undefined =>
+      read(file).split(`<!-- bench ${name} -->`)[1]?.split('<!--')[0]
+    expect(blockOf('README.md')).toMatch(/\d/)
+    expect(blockOf('README.md')).toBe(blockOf('docs/reference/performance.md'))
+  },
+)
 
 test('the benchmark has a row for each cost of the planner', () => {
   expect(rowsNamed('all').map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(MEASURED_ROWS)))
