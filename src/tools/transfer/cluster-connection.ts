@@ -195,7 +195,7 @@ export class ClusterConnection implements Cluster, AsyncDisposable {
     let answer: Answer | undefined
     const last = await this.retry(async (attempt) => {
       const { json, ...plain } = typeof request === 'function' ? request(attempt) : request
-      const headers = { 'content-type': 'application/json' }
+      const headers = { ...plain.headers, 'content-type': 'application/json' }
       const response = await attempt.send(
         json === undefined ? plain : { ...plain, headers, body: JSON.stringify(json) },
       )

@@ -76,8 +76,12 @@ export class SettingsFollower {
 
   /** The condition keeps the change from replacing an operator's, and from following a failover. */
   async #change(changes: Partial<FollowedSettings>, etag: string): Promise<CommandError | null> {
-    const headers = { 'content-type': 'application/json', 'if-match': etag }
-    const request = { method: 'PUT', path: bucketPath(this.#bucket), headers, body: JSON.stringify(changes) } as const
+    const request = {
+      method: 'PUT',
+      path: bucketPath(this.#bucket),
+      headers: { 'if-match': etag },
+      json: changes,
+    } as const
     const answer = await this.#connection.ask(request, CHANGE_RETRY_MS).catch(asResult(CommandError))
     this.#connection.signal.throwIfAborted()
     if (answer instanceof CommandError) return answer
