@@ -10,25 +10,14 @@ import { launch } from '../../../scripts/harness/chromium.ts'
 import { formatAuthFile, hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { IS_RELEASE } from '../../suites.ts'
-import {
-  assertNoIncidents,
-  HAS_CHROMIUM,
-  inChromium,
-  loseAnswer,
-  openTab,
-  press,
-  shows,
-  type Tab,
-  TEST_MS,
-  WAIT_MS,
-} from './browser.ts'
+import { assertNoIncidents, HAS_CHROMIUM, inChromium, loseAnswer, openTab, press, shows, type Tab } from './browser.ts'
 import { startPrefixProxy } from './prefix-proxy.ts'
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const LATEST = { 'quorate-context': 'latest' }
 const SCOPES = { admin: ['admin'], reader: ['read:notes'] }
 
-describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout: TEST_MS }, () => {
+describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), () => {
   let folder: string
   let cluster: TestCluster
   let browser: Browser
@@ -42,8 +31,12 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
       ...(body !== undefined && { body }),
     })
   const pathOf = (bucket: string, key: string): string => `kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
-  const open = (bucket: string, key = '', on = page): Promise<unknown> =>
-    on.goto(`${cluster.urls[0]}/console#/data?${new URLSearchParams({ bucket, key }).toString()}`)
+  /** Waits for the headings, so that the next step cannot act on the key that was open before. */
+  const open = async (bucket: string, key = '', on = page): Promise<void> => {
+    await on.goto(`${cluster.urls[0]}/console#/data?${new URLSearchParams({ bucket, key }).toString()}`)
+    for (const name of [bucket, key].filter(Boolean))
+      await on.locator('h1, h2').getByText(name, { exact: true }).first().waitFor({ state: 'attached' })
+  }
   const signIn = async (on: Page, token: string): Promise<void> => {
     await on.getByLabel('Token').fill(token)
     await press(on, 'Sign in')
@@ -63,7 +56,8 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await press(page, 'Delete key')
   }
   const reports = (text: string): Promise<void> => page.getByRole('status').getByText(text, { exact: true }).waitFor()
-  const alerts = (): Promise<string[]> => page.getByRole('alert').allInnerTexts()
+  const keyAlerts = () => page.getByRole('region', { name: 'Key', exact: true }).getByRole('alert')
+  const alerts = (): Promise<string[]> => keyAlerts().allInnerTexts()
   /** Each token is its own name. */
   const writeTokens = (more: Record<string, string[]> = {}): void => {
     const entries = Object.entries({ ...SCOPES, ...more }).map(([name, scopes]) => ({
@@ -93,7 +87,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     page = tab.page
     await signIn(page, 'admin')
     await shows(page, 'The only member is healthy')
-  }, TEST_MS)
+  })
 
   afterEach(() => assertNoIncidents(tab))
 
@@ -101,7 +95,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await browser?.close()
     await cluster?.stop()
     rmSync(folder, { recursive: true, force: true })
-  }, TEST_MS)
+  })
 
   test('the keys with a prefix are counted, and deleted once that is confirmed', async () => {
     for (const key of ['t+1', 't+2', 't 3']) await api('PUT', pathOf('tenants', key), 'v')
@@ -128,7 +122,9 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await using _route = await page.route('**/v1/hot-keys*', (route) => route.fulfill({ json: report }))
     await page.goto(`${cluster.urls[0]}/console#/overview`)
     await shows(page, 'No key is hot right now')
-    await page.getByRole('table', { name: 'Callers' }).getByText('a-sized').first().waitFor()
+    // The table covers only the last minute.
+    const caller = page.getByRole('table', { name: 'Callers' }).getByText('a-sized').first()
+    await expect.poll(() => api('HEAD', pathOf('a-sized', 'a')).then(() => caller.isVisible())).toBe(true)
   })
 
   test('siblings are shown side by side, and resolved by keeping one or by merging', async () => {
@@ -171,11 +167,11 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await shows(page, 'Keys come in hash order')
     await press(page, 'Next')
     await press(page, 'Turn the index on')
-    await expect.poll(listed, { timeout: WAIT_MS }).toEqual(keys.slice(0, 100))
+    await expect.poll(listed).toEqual(keys.slice(0, 100))
     await press(page, 'Next')
-    await expect.poll(listed, { timeout: WAIT_MS }).toEqual(keys.slice(100))
+    await expect.poll(listed).toEqual(keys.slice(100))
     await press(page, 'Descending')
-    await expect.poll(listed, { timeout: WAIT_MS }).toEqual(keys.toReversed().slice(0, 100))
+    await expect.poll(listed).toEqual(keys.toReversed().slice(0, 100))
   })
 
   test('the live view turns the feed on, shows writes and deletes, and goes on after the bucket is cleared', async () => {
@@ -194,7 +190,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await shows(page, 'Some changes were skipped')
     const writeAndCount = (): Promise<number> =>
       api('PUT', 'kv/live/after', 'new', LATEST).then(() => row(/after new/).count())
-    await expect.poll(writeAndCount, { timeout: WAIT_MS, interval: 200 }).toBe(1)
+    await expect.poll(writeAndCount, { interval: 200 }).toBe(1)
   })
 
   test('a bucket is created, a key written with expiry and metadata, edited as hex, and both deleted', async () => {
@@ -230,7 +226,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await editor().fill('00 ff')
     await save()
     expect([...(await (await api('GET', path)).bytes())]).toEqual([0, 255])
-    expect(Math.abs((await expires()) - before)).toBeLessThan(TEST_MS)
+    expect(await expires()).toBe(before)
 
     await press(page, 'Edit')
     await editor().fill('01')
@@ -253,7 +249,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await press(page, 'Clear bucket…')
     await page.getByLabel('Type made to confirm').fill('made')
     await press(page, 'Clear bucket')
-    await expect.poll(async () => (await api('GET', 'kv/made/unseen')).status, { timeout: 30_000 }).toBe(404)
+    await expect.poll(async () => (await api('GET', 'kv/made/unseen')).status).toBe(404)
     expect(await (await api('GET', 'buckets/made')).json()).toEqual(settings)
     await press(page, 'Delete bucket…')
     await page.getByLabel('Type made to confirm').fill('made')
@@ -363,6 +359,188 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await press(page, 'Let my change replace it')
     await save()
     expect(await daysLeft('kv/carts/renewed')).toBe(7)
+  })
+
+  test.for([
+    ['lww', 'touch?ttl=7d', undefined],
+    ['atomic', 'touch?ttl=none', undefined],
+    ['set', 'update?ttl=7d', '{"remove":["other"]}'],
+  ] as const)('a delete in mode %s asks again if the key was renewed meanwhile', async ([conflict, renewal, body]) => {
+    await configure(conflict, { conflict })
+    const path = `kv/${conflict}/renewed`
+    await (body ? api('POST', `${path}/update?ttl=1h`, '{"add":["a"]}') : api('PUT', `${path}?ttl=1h`, 'old'))
+    await open(conflict, 'renewed')
+    await press(page, 'Delete…')
+    await api('POST', `${path}/${renewal}`, body)
+    await press(page, 'Delete key')
+    await shows(page, 'Someone has renewed this key')
+    expect((await api('HEAD', path)).status).toBe(200)
+    // A key that is renewed all the time can still be deleted.
+    await api('POST', `${path}/${renewal.replace(/=.*/, '=9d')}`, body)
+    await press(page, 'Delete anyway')
+    await reports('Deleted')
+    expect((await api('HEAD', path)).status).toBe(404)
+  })
+
+  test('a save with its own expiry asks again if the key was renewed meanwhile', async () => {
+    await configure('lww', { conflict: 'lww' })
+    await api('PUT', 'kv/lww/extended?ttl=1h', 'old')
+    await open('lww', 'extended')
+    await press(page, 'Edit')
+    await page.getByLabel('Expires').selectOption('none')
+    await api('POST', 'kv/lww/extended/touch?ttl=7d')
+    const touched = await expiryAt('kv/lww/extended')
+    await press(page, 'Save')
+    await shows(page, /It now expires on .* in 7 days/)
+    expect(await expiryAt('kv/lww/extended')).toBe(touched)
+    await press(page, 'Save anyway')
+    await reports('Saved')
+    expect(await expiryAt('kv/lww/extended')).toBeNull()
+  })
+
+  test('a field is set only over the value that the page has shown', async () => {
+    await configure('map', { conflict: 'map' })
+    const set = (fields: object): Promise<Response> =>
+      api('POST', 'kv/map/user/update', JSON.stringify({ set: fields }))
+    await set({ city: 'Oslo' })
+    await open('map', 'user')
+    for (const [field, other] of [
+      ['city', 'changed'],
+      ['job', 'created'],
+    ] as const) {
+      await page.getByLabel('Field').fill(field)
+      await page.getByLabel('Value, as JSON').fill('mine')
+      await set({ [field]: other })
+      await press(page, 'Set')
+      await shows(page, `This replaces the value "${other}"`)
+      await shows(page, 'so nothing was written')
+      expect(await jsonAt('kv/map/user')).toMatchObject({ value: { [field]: other } })
+      // A change of another field is no conflict.
+      await set({ last: field })
+      await press(page, 'Set')
+      await page
+        .getByRole('listitem')
+        .filter({ hasText: `${field}"mine"` })
+        .waitFor()
+    }
+    await page.getByLabel('Field').fill('city')
+    await page.getByLabel('Value, as JSON').fill('{ "zip": 1 }')
+    await loseAnswer(page, 'POST')
+    await press(page, 'Set')
+    await shows(page, 'may or may not have been carried out')
+    await press(page, 'Set')
+    await page.getByRole('listitem').filter({ hasText: 'zip' }).waitFor()
+    expect(await alerts()).toEqual([])
+    expect(await jsonAt('kv/map/user')).toEqual({ value: { city: { zip: 1 }, job: 'mine', last: 'job' } })
+  })
+
+  test('a bucket that was replaced while its dialog was open loses no keys', async () => {
+    const dialogs = [
+      ['Clear bucket…', 'Clear bucket', 'swapped', 'so this request did nothing'],
+      ['Delete bucket…', 'Delete bucket', 'swapped', 'so this request did nothing'],
+      ['Delete by prefix…', 'Delete keys', 'k', 'has another mode now'],
+    ] as const
+    await open('swapped')
+    await page.getByLabel('Key prefix').fill('k')
+    for (const [index, [opener, button, word, refusal]] of dialogs.entries()) {
+      await page.getByRole('heading', { level: 1, name: index === 1 ? 'Last write wins' : 'Siblings' }).waitFor()
+      await press(page, opener)
+      await page.getByLabel(`Type ${word} to confirm`).fill(word)
+      await page.getByRole('button', { name: button, exact: true, disabled: false }).waitFor()
+      await api('DELETE', 'buckets/swapped')
+      await configure('swapped', { conflict: index === 1 ? 'siblings' : 'lww' })
+      await api('PUT', 'kv/swapped/k', 'theirs')
+      await press(page, button)
+      await shows(page, refusal)
+      expect((await api('HEAD', 'kv/swapped/k')).status).toBe(200)
+      await press(page, 'Cancel')
+    }
+  })
+
+  test('"Turn the feed on" leaves a feed that someone has configured meanwhile', async () => {
+    await open('fed')
+    await press(page, 'Live changes')
+    await using _route = await page.route('**/v1/buckets/fed', async (route) => {
+      if (route.request().method() === 'PUT') await configure('fed', { changesSeconds: '7d' })
+      await route.fallback()
+    })
+    await press(page, 'Turn the feed on')
+    await shows(page, 'change feed for')
+    expect(await jsonAt('buckets/fed')).toMatchObject({ changesSeconds: 7 * 86_400 })
+  })
+
+  test('a standby is marked, and its advice lets a refused draft be saved', async () => {
+    await configure('spare', { standby: true })
+    await open('spare', 'k')
+    await page.getByRole('heading', { level: 1, name: 'Standby' }).waitFor()
+    await shows(page, 'This bucket is a standby')
+    await editor().fill('mine')
+    await press(page, 'Save')
+    await keyAlerts().getByText('turn off “Standby” in the bucket’s Settings to fail over').waitFor()
+    await press(page, 'Settings…')
+    await page.getByRole('checkbox', { name: 'Standby' }).uncheck()
+    await press(page, 'Save settings')
+    await keyAlerts().waitFor({ state: 'detached' })
+    expect(await page.getByRole('main').innerText()).not.toMatch(/is a standby|Standby/)
+    await save()
+    expect(await (await api('GET', 'kv/spare/k')).text()).toBe('mine')
+  })
+
+  test('a failover that has not stopped the mirror says so', async () => {
+    await configure('cut-off', { standby: true })
+    await open('cut-off')
+    // This is the answer of a node that cannot reach the other members.
+    await using _route = await page.route('**/v1/buckets/cut-off', async (route) => {
+      if (route.request().method() !== 'PUT') return route.fallback()
+      const response = await route.fetch()
+      await route.fulfill({ response, headers: { ...response.headers(), 'quorate-other-writer': 'possible' } })
+    })
+    await press(page, 'Settings…')
+    await page.getByRole('checkbox', { name: 'Standby' }).uncheck()
+    await press(page, 'Save settings')
+    await shows(page, 'the mirror may go on writing through the others')
+    await press(page, 'Cancel')
+  })
+
+  test('a full bucket is marked, and its advice lets a refused draft be saved', async () => {
+    await api('PUT', 'kv/tight/large', 'x'.repeat(4096))
+    await configure('tight', { quotaBytes: '2KiB' })
+    // A write that has waited too long for the bucket's size is admitted.
+    await expect.poll(async () => (await api('PUT', 'kv/tight/probe', 'x'.repeat(300))).status).toBe(507)
+    await open('tight', 'k')
+    await page.getByRole('heading', { level: 1, name: 'Full' }).waitFor()
+    await shows(page, 'its quota is 2 KiB')
+    await editor().fill('mine')
+    await press(page, 'Save')
+    await keyAlerts().getByText('raise “Quota” in the bucket’s Settings').waitFor()
+    await press(page, 'Settings…')
+    await page.getByLabel('Quota').fill('1MiB')
+    await press(page, 'Save settings')
+    await keyAlerts().waitFor({ state: 'detached' })
+    expect(await page.getByRole('main').innerText()).not.toMatch(/is full|Full/)
+    await save()
+    expect(await (await api('GET', 'kv/tight/k')).text()).toBe('mine')
+  })
+
+  test('an error about a draft goes when the draft is changed, unless the write may have applied', async () => {
+    await open('mended', 'k')
+    await press(page, 'Hex')
+    for (const button of ['Save', 'Text']) {
+      await editor().fill('not hex')
+      await press(page, button)
+      await keyAlerts().waitFor()
+      await editor().fill('00')
+      await keyAlerts().waitFor({ state: 'detached' })
+    }
+    await loseAnswer(page, 'PUT')
+    await press(page, 'Save')
+    await keyAlerts().waitFor()
+    await editor().fill('01')
+    await press(page, 'Add metadata')
+    await page.getByLabel('Metadata name').waitFor()
+    expect(await alerts()).toEqual([expect.stringContaining('may or may not have been carried out')])
+    await press(page, 'Save')
+    await shows(page, 'This key has 2 siblings')
   })
 
   test('a file brings its own content type, and an undo brings the earlier one back', async () => {
@@ -475,7 +653,6 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     const showsSoon = (text: string): Promise<void> =>
       expect
         .poll(() => on.clock.fastForward(15_000).then(() => on.getByText(text).isVisible()), {
-          timeout: WAIT_MS,
           interval: 200,
         })
         .toBe(true)
@@ -722,7 +899,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     test('the API reference follows the system’s theme while it is open', async () => {
       await using docs = await openTab(browser, `${cluster.urls[0]}/docs`, { colorScheme: 'light' })
       await docs.page.emulateMedia({ colorScheme: 'dark' })
-      await expect.poll(() => docs.page.locator('html').getAttribute('class'), { timeout: WAIT_MS }).toBe('dark-mode')
+      await expect.poll(() => docs.page.locator('html').getAttribute('class')).toBe('dark-mode')
     })
 
   if (IS_RELEASE)

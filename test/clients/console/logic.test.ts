@@ -15,6 +15,7 @@ import { COLLECTION_TYPES, collectionTypeOf } from '../../../src/extensions/key-
 import { type Finding, finding } from '../../../src/core/findings.ts'
 import { DEFAULT_BUCKET, SETTING_NAMES } from '../../../src/core/membership/bucket-settings.ts'
 import { WAYS_OUT_OF_SIBLINGS } from '../../../src/server/http/errors/wording.ts'
+import { fullBucketFindings } from '../../../src/server/node/status/quota-use.ts'
 import { Scopes } from '../../../src/server/service/scopes.ts'
 
 const NAMES = ['a', 'b', 'c']
@@ -142,9 +143,16 @@ test.for([
   ['nothing was deleted. You can instead add ?withoutAbsent=true', 'nothing was deleted.'],
   ['quorate-ttl must be from 1 ms (got "soon")', 'The TTL must be from 1 ms (got "soon")'],
   [`nothing was written. ${WAYS_OUT_OF_SIBLINGS}`, 'nothing was written. Keep one of them, or merge them'],
+  ['Clear a bucket; "quorate bucket --all" shows the sizes.', 'Clear a bucket; the Data screen shows the sizes.'],
   ['Start a node with "--join 10.0.0.1:7481".', 'Start a node with "--join 10.0.0.1:7481".'],
 ] as const)('only the commands that have no button remain of: %s', ([text, shown]) => {
   expect(forConsole(text)).toBe(shown)
+})
+
+test('the finding of a full bucket leads to its Settings', () => {
+  const given = judged(facts({}), ...fullBucketFindings([{ bucket: 'b', share: 1 }], () => true))
+  const advice = 'Delete keys, or raise “Quota” in the bucket’s Settings.'
+  expect(findingsOf(given)).toMatchObject([{ advice, screen: 'Data' }])
 })
 
 test('the playground names its menus instead of headers', () => {

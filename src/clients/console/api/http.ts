@@ -17,7 +17,7 @@ export class ApiError extends Error {
     super(detail)
     this.status = status
     this.code = code
-    this.mayHaveApplied = (status === 0 || status >= 500) && outcome !== 'not-applied'
+    this.mayHaveApplied = outcome === 'unknown' || ((status === 0 || status >= 500) && outcome !== 'not-applied')
   }
 }
 

@@ -30,6 +30,8 @@ export interface Version {
   readonly modifiedMs: number
   /** On the browser's clock. */
   readonly expiresMs: number | null
+  /** The expiry as the node gave it. Unlike `expiresMs`, it is the same in every read. */
+  readonly storedExpiry: string | null
   readonly meta: readonly MetaEntry[]
   /** Null if the response left the value out. */
   readonly content: Content | null
@@ -89,7 +91,7 @@ export class KeyApi {
   }
 
   /** `isWhole` is for counters, sets and maps, whose size is bounded. */
-  async read(r: string, isWhole: boolean, signal: AbortSignal): Promise<KeyState> {
+  async read(r: string, isWhole: boolean, signal?: AbortSignal): Promise<KeyState> {
     const level = r === '' ? {} : { [KEY_OPTIONS.r.header]: r }
     const range = isWhole ? {} : { range: `bytes=0-${WHOLE_BYTES_MAX - 1}` }
     const get = (headers: Record<string, string>): Promise<Response> =>
@@ -220,6 +222,7 @@ export class KeyApi {
       contentEncoding: contentEncoding ?? null,
       modifiedMs: Date.parse(lastModified),
       expiresMs: expires === undefined ? null : Date.parse(expires) + this.#skewMs,
+      storedExpiry: expires ?? null,
       meta: Object.entries(meta),
       content: head && { head, size: head.length },
     }

@@ -48,7 +48,7 @@ export class Retries {
       this.#inDoubt = first
       const doubt = error.mayHaveApplied ? '' : ' Your earlier attempt may have been carried out.'
       const detail = `${error.message}.${doubt} If you repeat it here, it counts only once`
-      throw new ApiError(error.status, error.code, detail)
+      throw new ApiError(error.status, error.code, detail, 'unknown')
     }
   }
 }

@@ -11,9 +11,9 @@ import {
 } from '../../../core/membership/bucket-settings.ts'
 import { SETTING_TEXTS } from '../../../core/membership/setting-texts.ts'
 import { type BucketState, holdsKeys, readBucket } from '../api/buckets.ts'
-import { ApiError, isConflict, request, segment } from '../api/http.ts'
+import { ApiError, isConflict, segment, send, successful } from '../api/http.ts'
 import type { Settings } from '../api/types.ts'
-import { useAction } from '../state/hooks.ts'
+import { useAction, useClearOnEdit } from '../state/hooks.ts'
 import { CheckField, Dialog, Form, SelectField, Submit, TextField } from '../ui/form.tsx'
 import { type Kind, kindOf, KINDS } from './modes.ts'
 import { fieldText, fieldValue, labelOf } from './setting-fields.ts'
@@ -39,6 +39,7 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
   /** The bucket that a request without an answer may have created or changed. */
   const inDoubt = useRef<string | null>(null)
   const action = useAction()
+  useClearOnEdit(action, [name, kind, edits])
   const before = draftOf(seen?.settings ?? {})
   const start = existing ? before : draftOf({ conflict: kind, ...STARTS[kind] })
   const edited = { ...start, ...edits }
@@ -69,12 +70,18 @@ export function BucketDialog({ existing, onClose, onSaved }: Props) {
       // The condition of a creation passes for a bucket that has keys but was never configured.
       if (!seen && (await holdsKeys(name))) return explainConflict()
       const headers = seen ? { 'if-match': seen.etag } : { 'if-none-match': '*' }
-      await request(`v1/buckets/${segment(name)}`, { method: 'PUT', json, headers }).catch((error: unknown) => {
+      const sent = send(`v1/buckets/${segment(name)}`, { method: 'PUT', json, headers }).then(successful)
+      const response = await sent.catch((error: unknown) => {
         if (!(error instanceof ApiError)) throw error
         if (isConflict(error) || error.code === 'bucket-fixed') return explainConflict()
         if (error.mayHaveApplied) inDoubt.current = name
         throw error
       })
+      if (response?.headers.get('quorate-other-writer') !== 'possible') return
+      const writer = wanted.standby ? 'the clients' : 'the mirror'
+      throw new Error(
+        `The settings were saved, but on too few members, so ${writer} may go on writing through the others. Stop ${writer}.`,
+      )
     }
     await write()
     onSaved(name)

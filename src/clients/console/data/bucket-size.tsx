@@ -2,7 +2,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { BucketSize } from '../../../support/schemas/status.ts'
-import { request, segment } from '../api/http.ts'
+import { readSize } from '../api/buckets.ts'
 import { useLoad } from '../state/hooks.ts'
 import { formatBytes, formatCompact, listed } from '../ui/format.ts'
 
@@ -18,7 +18,7 @@ export function BucketEstimate({ bucket, listing }: { bucket: string; listing: u
     return () => observer.disconnect()
   }, [])
   const { value, error, reload } = useLoad(
-    async (signal) => (isInView ? request<BucketSize>(`v1/buckets/${segment(bucket)}/size`, { signal }) : undefined),
+    async (signal) => (isInView ? readSize(bucket, signal) : undefined),
     [bucket, isInView],
     POLL_MS,
   )

@@ -8,7 +8,7 @@ import { useLoad } from '../state/hooks.ts'
 import { hrefOf } from '../state/route.ts'
 import { Card, Empty, Failure, IconButton, Loading, Status, Table } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
-import { TurnOn } from './turn-on.tsx'
+import { type Configure, TurnOn } from './turn-on.tsx'
 
 const ROWS_MAX = 100
 const PREVIEW_CHARS_MAX = 80
@@ -48,11 +48,11 @@ interface Position {
 interface Props {
   readonly bucket: string
   readonly settings: Settings
-  readonly onConfigured: (() => void) | undefined
+  readonly configure: Configure
   readonly onClose: () => void
 }
 
-export function ChangeView({ bucket, settings, onConfigured, onClose }: Props) {
+export function ChangeView({ bucket, settings, configure, onClose }: Props) {
   return (
     <Card title="Live changes" actions={<IconButton icon="close" label="Close the live changes" onClick={onClose} />}>
       {(settings.changesSeconds ?? 0) > 0 ? (
@@ -62,12 +62,7 @@ export function ChangeView({ bucket, settings, onConfigured, onClose }: Props) {
       ) : (
         <Empty title="This bucket has no change feed">
           A feed lets consumers be away for an hour, and keeps deleted keys in memory for up to two.{' '}
-          <TurnOn
-            bucket={bucket}
-            changes={{ changesSeconds: HOUR_SECONDS }}
-            label="Turn the feed on"
-            onChanged={onConfigured}
-          />
+          <TurnOn changes={{ changesSeconds: HOUR_SECONDS }} label="Turn the feed on" configure={configure} />
         </Empty>
       )}
     </Card>

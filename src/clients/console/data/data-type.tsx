@@ -2,13 +2,13 @@
 
 import { useMemo, useState } from 'preact/hooks'
 import type { KeyApi, KeyState } from '../api/keys.ts'
-import type { Action } from '../state/hooks.ts'
+import { type Action, useClearOnEdit } from '../state/hooks.ts'
 import { Form, SearchField, TextField } from '../ui/form.tsx'
 import { counted, formatCount } from '../ui/format.ts'
 import { Empty, IconButton, Notice } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { indented, isJson, textOf } from './bytes.ts'
-import { basedOn } from './key-writes.ts'
+import { basedOn, KeyChanged } from './key-writes.ts'
 import { Facts } from './value-view.tsx'
 
 const SHOWN_MAX = 100
@@ -30,9 +30,12 @@ export function DataTypeView({ api, type, seen, isWritable, action, removed, onW
   const [name, setName] = useState('')
   const [value, setValue] = useState(type === 'counter' ? '1' : '')
   const [filter, setFilter] = useState('')
-  const json = useMemo(() => (version?.content && textOf(version.content.head)) ?? null, [version])
+  const json = useMemo(() => jsonOf(seen), [seen])
   const entries = useMemo(() => (json === null || type === 'counter' ? [] : entriesOf(json, type)), [json, type])
   const matching = entries.filter(([one]) => one.includes(filter))
+  // The list may be too long or filtered, so the form itself shows the value that it would replace.
+  const replaced = type === 'map' ? entries.find(([one]) => one === name)?.[1] : undefined
+  useClearOnEdit(action, [name, value])
 
   const post = async (route: string, body: string, scope = {}): Promise<void> => {
     const headers = { 'content-type': 'application/json', ...scope }
@@ -42,6 +45,15 @@ export function DataTypeView({ api, type, seen, isWritable, action, removed, onW
     await post('/update', JSON.stringify({ remove: [entry] }), basedOn(seen, type))
     onWritten(entry)
   }
+  /** An update takes no condition, and a field's latest value wins whatever the context. So the field is read again. */
+  const setField = async (): Promise<void> => {
+    // The typed JSON is sent as it is, which keeps the digits of long numbers.
+    const field = `{${JSON.stringify(name)}:${isJson(value) ? value : JSON.stringify(value)}}`
+    const present = fieldOf(jsonOf(await api.read('', true)), name)
+    const isTyped = present === fieldOf(`{"value":${field}}`, name)
+    if (present !== replaced && !isTyped) throw new KeyChanged('written', api.isInDoubt)
+    await post('/update', `{"set":${field}}`)
+  }
   const submit = async (): Promise<void> => {
     if (type === 'counter') {
       if (!/^[+-]?\d+$/.test(value.trim())) throw new Error('The amount must be a whole number.')
@@ -49,9 +61,7 @@ export function DataTypeView({ api, type, seen, isWritable, action, removed, onW
       await post('/increment', JSON.stringify({ by: Number.isSafeInteger(Number(by)) ? Number(by) : String(by) }))
       return onWritten()
     }
-    // The typed JSON is sent as it is, which keeps the digits of long numbers.
-    const field = `{"set":{${JSON.stringify(name)}:${isJson(value) ? value : JSON.stringify(value)}}}`
-    await post('/update', type === 'set' ? JSON.stringify({ add: [name] }) : field)
+    await (type === 'set' ? post('/update', JSON.stringify({ add: [name] })) : setField())
     // The user may be typing the next entry already.
     setName((typed) => (typed === name ? '' : typed))
     setValue((typed) => (typed === value ? '' : typed))
@@ -82,9 +92,7 @@ export function DataTypeView({ api, type, seen, isWritable, action, removed, onW
             {matching.slice(0, SHOWN_MAX).map(([one, text]) => (
               <li key={one}>
                 <Visible text={one} />
-                {type === 'map' && (
-                  <Visible text={text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)}…` : text} />
-                )}
+                {type === 'map' && <Visible text={shortened(text)} />}
                 {isWritable && (
                   <IconButton
                     icon="close"
@@ -118,9 +126,27 @@ export function DataTypeView({ api, type, seen, isWritable, action, removed, onW
           </button>
         </Form>
       )}
+      {isWritable && replaced !== undefined && (
+        <small>
+          This replaces the value <Visible text={shortened(replaced)} />.
+        </small>
+      )}
       {version && <Facts version={version} />}
     </>
   )
+}
+
+function shortened(text: string): string {
+  return text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)}…` : text
+}
+
+/** Null if the key has no value. */
+function jsonOf({ versions: [version] }: KeyState): string | null {
+  return (version?.content && textOf(version.content.head)) ?? null
+}
+
+function fieldOf(json: string | null, name: string): string | undefined {
+  return json === null ? undefined : entriesOf(json, 'map').find(([one]) => one === name)?.[1]
 }
 
 /** A map's values are cut from the indented text, because parsing them would round long numbers. */

@@ -1,7 +1,8 @@
 // Deletes or clears a bucket after the user has confirmed it in writing.
 
 import { useState } from 'preact/hooks'
-import { ApiError, request, segment } from '../api/http.ts'
+import { BucketChanged, changeBucket } from '../api/buckets.ts'
+import { ApiError } from '../api/http.ts'
 import { useAction } from '../state/hooks.ts'
 import { CheckField, Dialog, Form, Submit, TextField } from '../ui/form.tsx'
 
@@ -12,24 +13,28 @@ const ACTIONS = {
 
 export function DeleteBucketDialog(props: {
   bucket: string
+  /** The ETag of the settings that the page shows. Only the one with which the dialog opens counts. */
+  etag: string
   kind: keyof typeof ACTIONS
   onClose: () => void
   onDeleted: () => void
 }) {
   const { bucket, kind, onClose, onDeleted } = props
   const { verb, method, suffix, drops } = ACTIONS[kind]
+  const [etag] = useState(props.etag)
   const [typed, setTyped] = useState('')
   const [withoutAbsent, setWithoutAbsent] = useState(false)
   const action = useAction()
   const isBlocked = action.error instanceof ApiError && action.error.code === 'members-unreachable'
-  const query = withoutAbsent ? '?withoutAbsent=true' : ''
   // Not every name can be typed.
   const word = /^[!-~]{1,40}$/.test(bucket) ? bucket : kind
-  const remove = (): Promise<void> =>
-    request(`v1/buckets/${segment(bucket)}${suffix}${query}`, { method }).then(onDeleted)
+  const isOutdated = action.error instanceof BucketChanged
+  const isReady = typed === word && !isOutdated
+  const query = withoutAbsent ? '?withoutAbsent=true' : ''
+  const remove = (): Promise<void> => changeBucket(bucket, etag, { method }, suffix + query).then(onDeleted)
   return (
     <Dialog title={verb} name={bucket} onClose={onClose}>
-      <Form onSubmit={() => typed === word && action.run(remove)}>
+      <Form onSubmit={() => isReady && action.run(remove)}>
         <p>This drops the bucket’s {drops}. It cannot be undone.</p>
         <TextField label={`Type ${word} to confirm`} value={typed} onChange={setTyped} autofocus />
         {(isBlocked || withoutAbsent) && (
@@ -40,7 +45,8 @@ export function DeleteBucketDialog(props: {
             onChange={setWithoutAbsent}
           />
         )}
-        <Submit action={action} onCancel={onClose} isDanger isReady={typed === word}>
+        {isOutdated && <p>Cancel, and look at the bucket again.</p>}
+        <Submit action={action} onCancel={onClose} isDanger isReady={isReady}>
           {verb} bucket
         </Submit>
       </Form>

@@ -1,7 +1,9 @@
 // Counts the keys with a prefix, and deletes them after the user has confirmed it in writing. Closing the dialog stops it.
 
 import { useEffect, useState } from 'preact/hooks'
+import { KEY_OPTIONS } from '../../../support/key-options.ts'
 import { request, segment } from '../api/http.ts'
+import type { Mode } from '../api/types.ts'
 import { useAction, useLoad } from '../state/hooks.ts'
 import { Dialog, Form, Submit, TextField } from '../ui/form.tsx'
 import { counted } from '../ui/format.ts'
@@ -9,13 +11,15 @@ import { Failure, Notice } from '../ui/parts.tsx'
 
 interface Props {
   readonly bucket: string
+  readonly mode: Mode
   readonly prefix: string
   readonly onClose: () => void
   /** Also called after a failure, because some keys may be gone. */
   readonly onDeleted: () => void
 }
 
-export function DeletePrefixDialog({ bucket, prefix, onClose, onDeleted }: Props) {
+export function DeletePrefixDialog({ bucket, mode, prefix, onClose, onDeleted }: Props) {
+  const [seenMode] = useState(mode)
   const [typed, setTyped] = useState('')
   const [found, setFound] = useState(0)
   const [deleted, setDeleted] = useState<number | null>(null)
@@ -23,7 +27,10 @@ export function DeletePrefixDialog({ bucket, prefix, onClose, onDeleted }: Props
   const [closed] = useState(() => new AbortController())
   useEffect(() => () => closed.abort(), [closed])
   const action = useAction()
-  const total = useLoad((signal) => runPages(bucket, { prefix, dryRun: 'true' }, signal, setFound), [bucket, prefix])
+  const total = useLoad(
+    (signal) => runPages(bucket, seenMode, { prefix, dryRun: 'true' }, signal, setFound),
+    [bucket, prefix],
+  )
   // Not every prefix can be typed.
   const word = /^[!-~]{1,40}$/.test(prefix) ? prefix : 'delete'
   // Even with no keys, a cache may have negative entries to drop.
@@ -31,7 +38,7 @@ export function DeletePrefixDialog({ bucket, prefix, onClose, onDeleted }: Props
   const remove = async (): Promise<void> => {
     const before = deleted ?? 0
     setDeleted(before)
-    const deletion = runPages(bucket, { prefix }, closed.signal, (count) => setDeleted(before + count))
+    const deletion = runPages(bucket, seenMode, { prefix }, closed.signal, (count) => setDeleted(before + count))
     const { hintsPending } = await deletion.finally(onDeleted)
     setMayComeBack(hintsPending)
     if (!closed.signal.aborted && !hintsPending) onClose()
@@ -70,6 +77,7 @@ export function DeletePrefixDialog({ bucket, prefix, onClose, onDeleted }: Props
 /** A page that has begun is awaited, so that the list of keys is right when it is loaded again. */
 async function runPages(
   bucket: string,
+  mode: Mode,
   query: Readonly<Record<string, string>>,
   signal: AbortSignal,
   onProgress: (count: number) => void,
@@ -80,6 +88,7 @@ async function runPages(
     const path: string = `v1/kv/${segment(bucket)}?${new URLSearchParams({ ...query, cursor }).toString()}`
     const page = await request<{ deleted: number; cursor: string | null; hintsPending?: true }>(path, {
       method: 'DELETE',
+      headers: { [KEY_OPTIONS.expectConflict.header]: mode },
     })
     count += page.deleted
     hintsPending ||= page.hintsPending === true

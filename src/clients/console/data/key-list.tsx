@@ -2,6 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import { ApiError, request, segment } from '../api/http.ts'
+import type { Mode } from '../api/types.ts'
 import { useDebounced, useLoad } from '../state/hooks.ts'
 import { go, hrefOf } from '../state/route.ts'
 import { Dialog, Form, Segments, TextField } from '../ui/form.tsx'
@@ -10,7 +11,7 @@ import { LinkList } from '../ui/link-list.tsx'
 import { Button, Card, Empty, Failure, ListActions, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { DeletePrefixDialog } from './delete-prefix.tsx'
-import { TurnOn } from './turn-on.tsx'
+import { type Configure, TurnOn } from './turn-on.tsx'
 
 const PAGE_KEYS = 100
 /** The node may return a short page while more keys follow. This many requests try to fill one. */
@@ -24,11 +25,11 @@ interface Page {
 
 interface Props {
   readonly bucket: string
+  readonly mode: Mode
   readonly current: string | undefined
   readonly isWritable: boolean
   readonly isOrdered: boolean
-  /** Undefined if the token may not change settings. */
-  readonly onConfigured: (() => void) | undefined
+  readonly configure: Configure
   /** The list is loaded again when this changes. */
   readonly writes: number
   /** The list begins again at its first page when this changes. */
@@ -37,7 +38,7 @@ interface Props {
 }
 
 export function KeyList(props: Props) {
-  const { bucket, current, isWritable, isOrdered, onConfigured, writes, resets, onPrefixDeleted } = props
+  const { bucket, mode, current, isWritable, isOrdered, configure, writes, resets, onPrefixDeleted } = props
   const [typed, setTyped] = useState('')
   const prefix = useDebounced(typed)
   const [direction, setDirection] = useState<'Ascending' | 'Descending'>('Ascending')
@@ -128,13 +129,14 @@ export function KeyList(props: Props) {
       {!isOrdered && page && (page.keys.length > 0 || page.more) && (
         <small>
           Keys come in hash order, so each page is sorted only in itself. An index in memory lists them all in order.{' '}
-          <TurnOn bucket={bucket} changes={{ ordered: true }} label="Turn the index on" onChanged={onConfigured} />
+          <TurnOn changes={{ ordered: true }} label="Turn the index on" configure={configure} />
         </small>
       )}
       {isLenient && <small>Listed from one replica, so recent writes may be missing.</small>}
       {prefixToDelete !== null && (
         <DeletePrefixDialog
           bucket={bucket}
+          mode={mode}
           prefix={prefixToDelete}
           onClose={() => setPrefixToDelete(null)}
           onDeleted={() => {

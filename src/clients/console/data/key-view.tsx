@@ -13,11 +13,13 @@ import { Button, Card, Empty, Failure, IconButton, Loading, Notice } from '../ui
 import { ExchangeView } from '../ui/receipt.tsx'
 import { Visible } from '../ui/text.tsx'
 import { DataTypeView } from './data-type.tsx'
-import { deleteKey, KeyChanged, saveKey } from './key-writes.ts'
+import { deleteKey, KeyChanged, renewalOf, saveKey } from './key-writes.ts'
 import { isDataType } from './modes.ts'
 import { Siblings } from './siblings.tsx'
 import { copyOf, type NewValue } from './new-value.ts'
+import { isObstacle, type Obstacle } from './obstacle.tsx'
 import { type KeyEvent, Outcome } from './outcome.tsx'
+import { type Renewal, RenewalDialog } from './renewal-dialog.tsx'
 import { ValueEditor } from './value-editor.tsx'
 import { ValueView } from './value-view.tsx'
 
@@ -32,6 +34,9 @@ interface Props {
   readonly name: string
   readonly settings: Settings
   readonly isWritable: boolean
+  readonly obstacle: Obstacle
+  /** The node has refused a write because of an obstacle, which the page may not know yet. */
+  readonly onRefused: () => void
   /** The key has been created or deleted. */
   readonly onKeysChanged: () => void
 }
@@ -42,7 +47,7 @@ interface Edit {
   readonly seen: KeyState
 }
 
-export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: Props) {
+export function KeyView({ bucket, name, settings, isWritable, obstacle, onRefused, onKeysChanged }: Props) {
   const [exchanges, setExchanges] = useState<readonly Exchange[]>([])
   const api = useMemo(
     () => new KeyApi(bucket, name, (one) => setExchanges((all) => [one, ...all].slice(0, EXCHANGES_MAX))),
@@ -61,6 +66,7 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
   const [edits, setEdits] = useState(0)
   /** The state when the dialog was opened, for the same reason as that of an edit. */
   const [deleting, setDeleting] = useState<KeyState | null>(null)
+  const [renewal, setRenewal] = useState<Renewal | null>(null)
   const [outcome, setOutcome] = useState<KeyEvent | { removed: string } | null>(null)
   const heading = useRef<HTMLHeadingElement>(null)
   // Every write of the key is a run of this action, so that the page shows the result of only the latest one.
@@ -72,6 +78,7 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
         setOutcome(null)
         return work().catch((error: unknown) => {
           if (error instanceof KeyChanged) read.reload()
+          if (isObstacle(error)) onRefused()
           throw error
         })
       }),
@@ -80,6 +87,9 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
   const versions = state?.versions ?? []
   useOnChange(mode, read.reload)
   useOnChange(state && versions.length > 0, onKeysChanged)
+  useOnChange(obstacle, () => {
+    if (isObstacle(action.error) && action.error.code !== obstacle && !action.error.mayHaveApplied) action.clear()
+  })
   useEffect(() => {
     const waitMs = Math.min(...versions.map(({ expiresMs }) => expiresMs ?? Infinity)) - Date.now()
     if (waitMs > EXPIRY_WAIT_MS_MAX) return
@@ -112,9 +122,21 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
     await saveKey(api, mode, value, seen)
     finish('saved')
   }
-  const remove = (seen: KeyState | null): void => {
+  /** Runs a write that would drop the key's expiry, or asks first if that is not the one that the user saw. */
+  const askIfRenewed = async (verb: Renewal['verb'], seen: KeyState, write: () => Promise<void>): Promise<void> => {
+    const version = await renewalOf(api, mode, seen)
+    if (version === null) return write()
+    setRenewal({ verb, version, proceed: () => action.run(write) })
+    read.reload()
+  }
+  const save = (value: NewValue, seen: KeyState): Promise<void> => {
+    const keepsExpiry = typeof value.expiry !== 'string'
+    return keepsExpiry ? put(value, seen) : askIfRenewed('Save', seen, () => put(value, seen))
+  }
+  const remove = async (seen: KeyState | null): Promise<void> => finish(await deleteKey(api, mode, seen))
+  const confirmDelete = (seen: KeyState): void => {
     setDeleting(null)
-    action.run(async () => finish(await deleteKey(api, mode, seen)))
+    action.run(() => askIfRenewed('Delete', seen, () => remove(seen)))
   }
   const readAgain = (): void => {
     clearResult()
@@ -246,7 +268,7 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
         {!draft && (
           <Failure error={action.error}>
             {mode === 'counter' && action.error instanceof KeyChanged && (
-              <Button class="link" onClick={() => remove(null)}>
+              <Button class="link" onClick={() => action.run(() => remove(null))}>
                 Delete it, whatever it has counted
               </Button>
             )}
@@ -270,7 +292,7 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
             onEdited={() => setEdit(draft)}
             onSave={(value) => {
               setEdit(draft)
-              return put(value, draft.seen)
+              return save(value, draft.seen)
             }}
             onCancel={isNew && !draft.base ? undefined : () => dropEdit(() => finish(null))}
           />
@@ -298,12 +320,13 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
             <Button autofocus onClick={() => setDeleting(null)}>
               Cancel
             </Button>
-            <Button class="primary danger" onClick={() => remove(deleting)}>
+            <Button class="primary danger" onClick={() => confirmDelete(deleting)}>
               Delete key
             </Button>
           </footer>
         </Dialog>
       )}
+      {renewal && <RenewalDialog name={name} renewal={renewal} onClose={() => setRenewal(null)} />}
     </div>
   )
 }

@@ -3,6 +3,7 @@
 import { isConflict } from '../api/http.ts'
 import type { Glance, KeyApi, KeyState, Version } from '../api/keys.ts'
 import type { Mode } from '../api/types.ts'
+import { isDataType } from './modes.ts'
 import { type NewValue, remainingTtl } from './new-value.ts'
 
 /** The key is no longer as the user saw it. */
@@ -51,6 +52,20 @@ export async function deleteKey(api: KeyApi, mode: Mode, seen: KeyState | null):
     if ((await api.glance())?.newest === null) return isInDoubt ? 'deleted' : 'gone'
     throw new KeyChanged('deleted', isInDoubt)
   }
+}
+
+/**
+ * The key's version now, if only its expiry tells it from the one that the user saw. No condition can detect that: a touch
+ * keeps the ETag, and a context covers the elements of a set or map but not its expiry. So the key is read again.
+ */
+export async function renewalOf(api: KeyApi, mode: Mode, seen: KeyState): Promise<Version | null> {
+  const [shown] = seen.versions
+  // In a `siblings` bucket, a renewal is a new version, which survives the write.
+  if (shown === undefined || mode === 'siblings') return null
+  const { etag, versions } = await api.read('', isDataType(mode))
+  const [now] = versions
+  const failsCondition = 'if-match' in basedOn(seen, mode) && etag !== seen.etag
+  return now === undefined || failsCondition || now.storedExpiry === shown.storedExpiry ? null : now
 }
 
 /** Ties a write to what the user saw. A concurrent write then survives it, or else this one is refused. */

@@ -1,31 +1,29 @@
 // Offers a bucket setting that a view needs: a button for an administrator, and a note for anyone else.
 
-import { request, segment } from '../api/http.ts'
 import type { Settings } from '../api/types.ts'
 import { useAction } from '../state/hooks.ts'
 import { Button, Failure } from '../ui/parts.tsx'
 
+/** Changes the settings that the page shows. It is undefined if the token may not. */
+export type Configure = ((changes: Partial<Settings>) => Promise<void>) | undefined
+
 interface Props {
-  readonly bucket: string
   readonly changes: Partial<Settings>
   readonly label: string
-  /** Undefined if the token may not change settings. */
-  readonly onChanged: (() => void) | undefined
+  readonly configure: Configure
 }
 
-export function TurnOn({ bucket, changes, label, onChanged }: Props) {
+export function TurnOn({ changes, label, configure }: Props) {
   const action = useAction()
-  if (onChanged === undefined)
+  if (configure === undefined)
     return (
       <span>
         An administrator can turn on <code>{Object.keys(changes).join(', ')}</code>.
       </span>
     )
-  const save = (): Promise<void> =>
-    request(`v1/buckets/${segment(bucket)}`, { method: 'PUT', json: changes }).then(onChanged)
   return (
     <>
-      <Button class="link" disabled={action.isBusy} onClick={() => action.run(save)}>
+      <Button class="link" disabled={action.isBusy} onClick={() => action.run(() => configure(changes))}>
         {label}
       </Button>
       <Failure error={action.error} />

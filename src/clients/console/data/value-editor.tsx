@@ -2,7 +2,7 @@
 
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { type Bytes, type KeyApi, type Version, WHOLE_BYTES_MAX } from '../api/keys.ts'
-import { type Action, asError, useLoad } from '../state/hooks.ts'
+import { type Action, asError, useClearOnEdit, useLoad } from '../state/hooks.ts'
 import { useUnsaved } from '../state/unsaved.ts'
 import { Form, Segments, SelectField, TextField } from '../ui/form.tsx'
 import { formatBytes } from '../ui/format.ts'
@@ -74,6 +74,8 @@ function Editor({ api, base, original, action, onEdited, onSave, onCancel }: Pro
   useLayoutEffect(() => {
     if (isEdited) onEdited()
   }, [isEdited])
+  useClearOnEdit(action, [draft, file, typedType, expiry, ttl, meta])
+  useLayoutEffect(() => setFormatError(undefined), [draft, file])
 
   const switchTo = (format: Format): void => {
     action.clear()
@@ -83,7 +85,6 @@ function Editor({ api, base, original, action, onEdited, onSave, onCancel }: Pro
         const isUnfinished = draft.format === 'JSON' && !isJson(draft.text)
         setDraft(draftOf(bytesOf(isUnfinished ? { ...draft, format: 'Text' } : draft), format))
       }
-      setFormatError(undefined)
     } catch (error) {
       setFormatError(asError(error))
     }

@@ -103,7 +103,7 @@ export function Facts({
   )
 }
 
-function expiryInWords(expiresMs: number | null): string {
+export function expiryInWords(expiresMs: number | null): string {
   if (expiresMs === null) return 'Never'
   const leftMs = expiresMs - Date.now()
   return `${formatTime(expiresMs)}, ${leftMs > 0 ? `in ${formatSpan(leftMs)}` : 'so it has expired'}`

@@ -39,8 +39,8 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
   const replacement = planned.trim()
   const isValid = weight >= 0.01 && weight <= 100
   const isPlannable = kind === 'weight' ? isValid && weight !== member.weight : kind !== 'replace' || replacement !== ''
-  // A plan depends on who is a member and who is reachable.
-  const reachability = polled.cluster.members.map((one) => `${one.name} ${one.status === 'unreachable'}`).join()
+  // A plan depends on who is a member, with which weight, and who is reachable.
+  const layout = polled.cluster.members.map((one) => `${one.name} ${one.weight} ${one.status === 'unreachable'}`).join()
   const plan = useLoad(
     async (signal) => {
       const json =
@@ -49,7 +49,7 @@ export function ChangeDialog({ change: { kind, member }, polled, onClose, onStar
           : { [kind]: [kind === 'replace' ? { name, with: replacement } : name] }
       return isPlannable ? request<Plan>('v1/cluster/plan', { method: 'POST', json, signal }) : null
     },
-    [planned, reachability, isRemoval],
+    [planned, layout, isRemoval],
   )
   const needsForce = isRemoval && plan.value?.needsForce === true
   // A running member can hand off its data, so its removal is never forced.

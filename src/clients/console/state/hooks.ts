@@ -1,7 +1,7 @@
 // Hooks for asynchronous work: loading, polling, and actions that the user starts.
 
-import { useEffect, useRef, useState } from 'preact/hooks'
-import { whenSignedIn } from '../api/http.ts'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { ApiError, whenSignedIn } from '../api/http.ts'
 
 export interface Loaded<T> {
   /** The last value for these dependencies. It stays during a reload, and beside a later error. */
@@ -81,6 +81,14 @@ export function useAction(): Action {
   }
   const clear = (): void => setState(({ isBusy }) => ({ isBusy }))
   return { isBusy: state.isBusy, error: state.error, run: (work) => void run(work), clear }
+}
+
+/** Drops the error once the user changes the input that got it. The warning that a write may have applied stays. */
+export function useClearOnEdit({ error, clear }: Action, inputs: readonly unknown[]): void {
+  useLayoutEffect(() => {
+    const mayHaveApplied = error instanceof ApiError && error.mayHaveApplied
+    if (error !== undefined && !mayHaveApplied) clear()
+  }, inputs)
 }
 
 /** Calls `effect` when the value changes. Undefined stands for a value that is not known, and is no change. */

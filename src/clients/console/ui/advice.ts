@@ -7,13 +7,20 @@ const MEMBER_COMMAND = /\bquorate cluster (?:leave|remove|replace)\b/
 /** The route that follows a command, and the options of a request, which only a program can add to it. */
 const FOR_PROGRAMS = /^Over HTTP,|^It would work now with |\?(?:withoutAbsent|salvage)=/
 
-/** The console's own words for a header or a route. */
+/** What to do about a standby and about a full bucket. Only an administrator has the button "Settings". */
+export const FAIL_OVER = 'turn off “Standby” in the bucket’s Settings'
+export const RAISE_QUOTA = 'raise “Quota” in the bucket’s Settings'
+
+/** The console's own words for a header, a route or a command. */
 const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   [/^quorate-ttl (?=must)/, 'The TTL '],
   [/^Quorate-Meta-\*: /, ''],
   [/PUT the merged value with .*/, 'Keep one of them, or merge them'],
   [/ \(DELETE \/v1\/buckets\/.*\)/, ''],
   [/^the request expects conflict=.*/, 'The bucket was deleted or has another mode now, so nothing was written'],
+  [/fail over with: quorate bucket .* standby=false/, `${FAIL_OVER} to fail over`],
+  [/have quotaBytes raised|raise the quota with "quorate bucket .* quotaBytes=SIZE"/, RAISE_QUOTA],
+  [/"quorate bucket --all"(?= shows)/, 'the Data screen'],
   // `api/retries.ts` makes a retry safe.
   [/, so a retry may apply it twice[^.]*/, ''],
 ]
