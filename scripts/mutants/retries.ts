@@ -18,7 +18,7 @@ export const RETRY_MUTANTS: readonly Mutant[] = [
     edit('dynamo/coordinator/write/new-version.ts', 'timestamp > draft.timestampMax', 'false'),
   ),
   mutant('retry-has-no-floor', 'G16, G6, G4', edit(FENCE, 'arrivedAt <= hybridFromMs(fence.afterMs)', 'false')),
-  mutant('fenced-put-has-no-token', 'G6, G4', edit(FENCE, 'return fencedTokenOf(fence.id)', 'return null')),
+  mutant('fenced-put-has-no-token', 'G6, G4', edit(FENCE, "return { kind: 'fenced', id: fence.id }", 'return null')),
   mutant(
     'retry-ignores-its-fence',
     'G16, G6, G4',

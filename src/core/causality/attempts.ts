@@ -1,57 +1,30 @@
 // An attempt is a version that carries the token of an idempotent write. A client that retries through another node
 // creates a second version, and the shared token tells replicas and readers that both are one write. An attempt that is
-// removed leaves a token tombstone behind, unless its token is provisional (`provisionalTokenOf`).
+// removed leaves a token tombstone behind, unless its token is provisional (`tokens.ts`).
 //
 // Invariants: token tombstones are sorted by id, then dot. Forgetting a token tombstone may keep a duplicate attempt
 // alive, but never removes a version that should survive.
 
-import { BRIEF_WINDOW_MS, isBriefToken, isCancellation, isCancelled } from './conditional-tokens.ts'
-import { compareDots, type Dot, sameDot } from './dot.ts'
+import { isCancelled } from './cancellation.ts'
+import { compareDots, sameDot } from './dot.ts'
 import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
-import { type AttemptToken, isLive, type IdempotencyToken, type Version } from './version.ts'
+import {
+  BRIEF_WINDOW_MS,
+  contextTimestampOf,
+  IDEMPOTENCY_WINDOW_MS,
+  isSameToken,
+  type LastingToken,
+  type Token,
+  type TokenTombstone,
+  tokenTombstoneOf,
+  type TokenUse,
+  useOf,
+} from './tokens.ts'
+import { isLive, type Version } from './version.ts'
 
-/** What remains of a removed attempt. It is used to answer retries and to remove duplicate attempts. */
-export interface TokenTombstone extends IdempotencyToken {
-  /** `dot` and `timestamp` are those of the removed attempt, and `replaces` comes from its token. */
-  readonly dot: Dot
-  readonly timestamp: HybridTime
-  readonly replaces: boolean
-  /**
-   * Whether the other attempts of the write are removed too. True if a write whose context had seen this attempt
-   * superseded it, or if it was purged. False if it was itself removed as a duplicate, or a merge only found it
-   * superseded.
-   */
-  readonly supersedesDuplicates: boolean
-}
-
-/**
- * The fingerprint of every token that comes from a fence. A client never uses the id of a fence for two bodies, so no
- * hash of the body is needed.
- */
-const FENCED_FINGERPRINT = 'ffffffff'
-
-/** The token that the attempts of a fenced write share (`core/fence.ts`). */
-export function fencedTokenOf(id: string): IdempotencyToken {
-  return { id, fingerprint: FENCED_FINGERPRINT }
-}
-
-/**
- * Returns the *provisional* token that the first attempt of a fenced write carries. Its only purpose is to let the
- * token tombstone of a retry remove this attempt. It leaves no token tombstone itself, so a write that is never retried
- * takes no space once it is superseded.
- *
- * Its context timestamp is 0, because a first attempt has seen nothing as late as its retry. The context timestamp of a
- * retry is never 0.
- */
-export function provisionalTokenOf({ id, fingerprint }: IdempotencyToken): AttemptToken {
-  return { id, fingerprint, contextTimestamp: 0, replaces: false }
-}
-
-/** Whether the version leaves a token tombstone when it is removed: it has a token that is not provisional. */
-export function hasLastingToken(version: Version): version is Version & { readonly token: AttemptToken } {
-  const { token } = version
-  if (token === null) return false
-  return token.contextTimestamp > 0 || (token.fingerprint !== FENCED_FINGERPRINT && !isBriefToken(token))
+/** Whether the version leaves a token tombstone when it is removed. */
+export function hasLastingToken(version: Version): version is Version & { readonly token: LastingToken } {
+  return version.token !== null && !version.token.isProvisional
 }
 
 export function tokenTombstonesOf(
@@ -59,19 +32,11 @@ export function tokenTombstonesOf(
   supersedesDuplicates: boolean,
 ): readonly TokenTombstone[] {
   if (!versions.some(hasLastingToken)) return NO_TOKEN_TOMBSTONES
-  const tokenTombstones = versions.filter(hasLastingToken).map(({ token, dot, timestamp }) => ({
-    id: token.id,
-    fingerprint: token.fingerprint,
-    dot,
-    timestamp,
-    replaces: token.replaces,
-    supersedesDuplicates,
-  }))
+  const tokenTombstones = versions
+    .filter(hasLastingToken)
+    .map(({ token, dot, timestamp }) => tokenTombstoneOf(token, dot, timestamp, token.replaces, supersedesDuplicates))
   return latestTombstones(tokenTombstones.sort(compareTokenTombstones), TOKEN_TOMBSTONES_MAX)
 }
-
-/** How long a client may retry an idempotent write. After that, the same idempotency key names another write. */
-export const IDEMPOTENCY_WINDOW_MS: number = 24 * 3600 * 1000
 
 /**
  * The most token tombstones kept per key, latest first, so that the record of a frequently written key stays bounded.
@@ -81,11 +46,6 @@ export const TOKEN_TOMBSTONES_MAX = 1024
 const WINDOW: HybridTime = hybridFromMs(IDEMPOTENCY_WINDOW_MS)
 
 export const NO_TOKEN_TOMBSTONES: readonly TokenTombstone[] = []
-
-/** An idempotency token and the time of its use: either an attempt or a token tombstone. */
-interface TokenUse extends IdempotencyToken {
-  readonly timestamp: HybridTime
-}
 
 /** Whether both use the same idempotency key within the window. If their bodies differ, the client made a mistake. */
 export function isSameKey(a: TokenUse, b: TokenUse): boolean {
@@ -100,14 +60,19 @@ export function isRetryOf(request: TokenUse, used: TokenUse): boolean {
   return request.id === used.id && request.timestamp <= tokenExpiry(used)
 }
 
-/** Whether two uses of an idempotency key have different bodies. A brief token does not tell its body. */
-export function haveOtherBodies(a: IdempotencyToken, b: IdempotencyToken): boolean {
-  return a.fingerprint !== b.fingerprint && !isBriefToken(a) && !isBriefToken(b)
+/** Whether two tokens with one id have different bodies. */
+export function haveOtherBodies(a: Token, b: Token): boolean {
+  return tellsBody(a) && tellsBody(b) && !isSameToken(a, b)
+}
+
+/** A keyed token has a hash of its body, and the id of a fence stands for one body. */
+function tellsBody({ kind }: Token): boolean {
+  return kind === 'keyed' || kind === 'fenced'
 }
 
 /** Whether both are attempts of one write. */
 function isSameWrite(a: TokenUse, b: TokenUse): boolean {
-  return isSameKey(a, b) && a.fingerprint === b.fingerprint
+  return isSameKey(a, b) && isSameToken(a, b)
 }
 
 /** The time until which the idempotency key names the same write. */
@@ -116,7 +81,7 @@ export function tokenExpiry({ timestamp }: TokenUse): HybridTime {
 }
 
 export function tokenUseOf({ token, timestamp }: Version): TokenUse | null {
-  return token && { id: token.id, fingerprint: token.fingerprint, timestamp }
+  return token && useOf(token, timestamp)
 }
 
 /** Whether two versions are attempts of one idempotent write. */
@@ -138,10 +103,11 @@ export function areDuplicateAttempts(a: Version, b: Version): boolean {
  * one replacement to the next, and the chain ends at a surviving version.
  */
 export function isObsoleteAttempt(version: Version, tokenTombstones: readonly TokenTombstone[]): boolean {
-  const used = tokenUseOf(version)
-  if (used === null) return false
-  if (isCancelled(used.id, used.timestamp, tokenTombstones)) return true
-  const contextTimestamp = version.token?.contextTimestamp ?? 0
+  const { token, timestamp } = version
+  if (token === null) return false
+  if (isCancelled(token.id, timestamp, tokenTombstones)) return true
+  const used = useOf(token, timestamp)
+  const contextTimestamp = contextTimestampOf(token)
   return tokenTombstones.some(
     (dead) => dead.supersedesDuplicates && contextTimestamp < dead.timestamp && isSameWrite(used, dead),
   )
@@ -228,9 +194,8 @@ export function latestTombstones(tokenTombstones: readonly TokenTombstone[], max
 }
 
 /** The start of the idempotency window that ends when this token tombstone may be forgotten. */
-export function windowStartOf(tombstone: TokenTombstone): HybridTime {
-  const { timestamp } = tombstone
-  const isBrief = isBriefToken(tombstone) || isCancellation(tombstone)
+export function windowStartOf({ kind, timestamp }: TokenTombstone): HybridTime {
+  const isBrief = kind === 'brief' || kind === 'cancellation'
   return isBrief ? timestamp + hybridFromMs(BRIEF_WINDOW_MS) - WINDOW : timestamp
 }
 

@@ -4,13 +4,8 @@
 import { ByteReader, ByteWriter, tryDecode } from '../bytes.ts'
 import { DotSet } from './dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from './hybrid-clock.ts'
-import {
-  type TokenTombstone,
-  IDEMPOTENCY_WINDOW_MS,
-  latestTombstones,
-  tombstonesSince,
-  uniteTokenTombstones,
-} from './attempts.ts'
+import { latestTombstones, tombstonesSince, uniteTokenTombstones } from './attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS, type TokenTombstone } from './tokens.ts'
 import { decodeTokenTombstones, encodeTokenTombstones } from './token-tombstone-bytes.ts'
 
 export interface CausalContext {

@@ -11,7 +11,8 @@
 // that union.
 
 import { ByteReader, ByteWriter, MalformedBytes, type Split } from '../bytes.ts'
-import { type TokenTombstone, tokenTombstonesOf, isObsoleteAttempt, uniteTokenTombstones } from './attempts.ts'
+import { tokenTombstonesOf, isObsoleteAttempt, uniteTokenTombstones } from './attempts.ts'
+import type { TokenTombstone } from './tokens.ts'
 import { decodeTokenTombstones, encodeTokenTombstones } from './token-tombstone-bytes.ts'
 import { compareDots, type Actor, sameDot } from './dot.ts'
 import { DotSet } from './dot-set.ts'

@@ -32,11 +32,11 @@ import type { Version } from './version.ts'
 import {
   hasLastingToken,
   NO_TOKEN_TOMBSTONES,
-  type TokenTombstone,
   tokenTombstonesOf,
   sameTokenTombstones,
   uniteTokenTombstones,
 } from './attempts.ts'
+import type { TokenTombstone } from './tokens.ts'
 import { type Conflict, holds, mergeVersions, type KeyState, type Knowledge } from './key-state.ts'
 
 export interface KeyRecord {

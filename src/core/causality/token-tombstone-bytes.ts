@@ -5,7 +5,9 @@
 
 import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { type ActorList, placeOf, sameActors } from './actor-list.ts'
-import { compareTokenTombstones, NO_TOKEN_TOMBSTONES, type TokenTombstone } from './attempts.ts'
+import { compareTokenTombstones, NO_TOKEN_TOMBSTONES } from './attempts.ts'
+import { type TokenTombstone, tokenTombstoneOf } from './tokens.ts'
+import { decodeToken, encodeToken } from './token-bytes.ts'
 
 interface EncodedList {
   readonly tokens: readonly TokenTombstone[]
@@ -75,9 +77,8 @@ function encodeAfter(earlier: EncodedList, tokens: readonly TokenTombstone[], ac
  * actor table.
  */
 function encodeEntry(writer: ByteWriter, token: TokenTombstone, actors: ActorList): void {
-  const { id, fingerprint, dot, timestamp, replaces, supersedesDuplicates } = token
-  writer.hex(id, 8)
-  writer.hex(fingerprint, 4)
+  const { dot, timestamp, replaces, supersedesDuplicates } = token
+  encodeToken(writer, token)
   // Places count from 1, and 0 means that the actor follows inline.
   const place = Math.max(-1, placeOf(actors, dot.actor)) + 1
   const shiftedPlace = supersedesDuplicates ? place : actors.length + 1 + place
@@ -101,8 +102,7 @@ export function decodeTokenTombstones(reader: ByteReader, actors: ActorList): re
   }
   const tokenTombstones: TokenTombstone[] = []
   for (let i = 0; i < count; i++) {
-    const id = reader.hex(8)
-    const fingerprint = reader.hex(4)
+    const token = decodeToken(reader)
     const packed = reader.varint()
     const shiftedPlace = Math.floor(packed / 2)
     const supersedesDuplicates = shiftedPlace <= actors.length
@@ -113,10 +113,10 @@ export function decodeTokenTombstones(reader: ByteReader, actors: ActorList): re
       throw new MalformedBytes('inline actor is already in the actor table')
     const dot = { actor, counter: reader.varint() }
     if (dot.counter === 0) throw new MalformedBytes('counter 0')
-    const token = { id, fingerprint, dot, timestamp: reader.varint(), replaces: packed % 2 === 1, supersedesDuplicates }
-    if (i > 0 && compareTokenTombstones(tokenTombstones[i - 1] as TokenTombstone, token) >= 0)
+    const tombstone = tokenTombstoneOf(token, dot, reader.varint(), packed % 2 === 1, supersedesDuplicates)
+    if (i > 0 && compareTokenTombstones(tokenTombstones[i - 1] as TokenTombstone, tombstone) >= 0)
       throw new MalformedBytes('token tombstones out of order')
-    tokenTombstones.push(token)
+    tokenTombstones.push(tombstone)
   }
   return tokenTombstones
 }

@@ -5,6 +5,7 @@ import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, placeOf } from './actor-list.ts'
 import type { Actor } from './dot.ts'
 import { leaseWriteOfMeta, metaOfLeaseWrite } from './lease-write.ts'
+import { decodeAttemptToken, encodeAttemptToken } from './token-bytes.ts'
 import { metaOfTouch, touchOfMeta } from './touch.ts'
 import { decodeRef, encodeRef, ReferencedContent } from './value-ref.ts'
 import { type Content, type LeaseWrite, NO_META, type Touch, type Version } from './version.ts'
@@ -65,11 +66,7 @@ export function encodeVersion(writer: ByteWriter, version: Version, actors: Acto
   writer.varint(version.dot.counter)
   writer.varint(version.timestamp)
   if (version.expiresAtMs !== null) writer.varint(version.expiresAtMs)
-  if (version.token !== null) {
-    writer.hex(version.token.id, 8)
-    writer.hex(version.token.fingerprint, 4)
-    writer.varint(version.token.contextTimestamp)
-  }
+  if (version.token !== null) encodeAttemptToken(writer, version.token)
   if (content === null) return
   const code = codeOfContentType(content.contentType)
   writer.u8(code + 1)
@@ -107,10 +104,7 @@ export function decodeVersion(reader: ByteReader, actors: readonly Actor[], reti
   const expiresAtMs = flags & EXPIRES ? reader.varint() : null
   const replaces = (flags & REPLACES) !== 0
   if (replaces && !(flags & HAS_TOKEN)) throw new MalformedBytes('replaces flag without an idempotency token')
-  const token =
-    flags & HAS_TOKEN
-      ? { id: reader.hex(8), fingerprint: reader.hex(4), contextTimestamp: reader.varint(), replaces }
-      : null
+  const token = flags & HAS_TOKEN ? decodeAttemptToken(reader, replaces) : null
   let content: Content | null = null
   let touch: Touch | undefined
   let leaseWrite: LeaseWrite | undefined

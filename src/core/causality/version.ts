@@ -3,22 +3,7 @@
 
 import { compareDots, type Dot } from './dot.ts'
 import type { HybridTime } from './hybrid-clock.ts'
-
-/** The token that all attempts of one idempotent write share. */
-export interface IdempotencyToken {
-  /** Hash of (bucket, key, idempotency key): 16 hex digits. */
-  readonly id: string
-  /** Hash of the body and its metadata, 8 hex digits. A different body with the same id is a client error. */
-  readonly fingerprint: string
-}
-
-/** The token together with the details of one attempt. */
-export interface AttemptToken extends IdempotencyToken {
-  /** The greatest timestamp in the attempt's context. The attempt has seen nothing later. */
-  readonly contextTimestamp: HybridTime
-  /** Whether the coordinator found a live value. Determines the status code of a retry. */
-  readonly replaces: boolean
-}
+import type { AttemptToken } from './tokens.ts'
 
 export interface Content {
   readonly contentType: string

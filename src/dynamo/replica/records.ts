@@ -4,8 +4,8 @@
 // Invariant: a record and its partition clock change in a single WAL entry, and the Merkle tree changes with them.
 
 import { Split } from '../../core/bytes.ts'
-import { IDEMPOTENCY_WINDOW_MS, type TokenTombstone, windowStartOf } from '../../core/causality/attempts.ts'
-import { BRIEF_WINDOW_MS, isBriefToken, isCancellation } from '../../core/causality/conditional-tokens.ts'
+import { windowStartOf } from '../../core/causality/attempts.ts'
+import { BRIEF_WINDOW_MS, IDEMPOTENCY_WINDOW_MS, type TokenTombstone } from '../../core/causality/tokens.ts'
 import type { Dot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { hybridFromMs, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
@@ -71,7 +71,7 @@ export class Records {
   noteCopies(versions: readonly Version[]): void {
     const { attempts, nowMs } = this.#deps
     for (const version of versions) {
-      const isRecent = isBriefToken(version.token) && msFromHybrid(version.timestamp) > nowMs() - BRIEF_WINDOW_MS
+      const isRecent = version.token?.kind === 'brief' && msFromHybrid(version.timestamp) > nowMs() - BRIEF_WINDOW_MS
       if (isRecent) attempts.note(version, false)
     }
   }
@@ -99,7 +99,7 @@ export class Records {
     if (keyState.tokenTombstones.length === 0) return keyState
     const windowStart = hybridFromMs(this.#deps.nowMs() - IDEMPOTENCY_WINDOW_MS)
     const isNeeded = (dead: TokenTombstone): boolean =>
-      windowStartOf(dead) >= windowStart || (isCancellation(dead) && !partitionClock.has(dead.dot))
+      windowStartOf(dead) >= windowStart || (dead.kind === 'cancellation' && !partitionClock.has(dead.dot))
     const { tokenTombstones } = keyState
     return tokenTombstones.every(isNeeded)
       ? keyState

@@ -7,7 +7,8 @@ import { isInt64 } from '../key-commands/model/steps.ts'
 import type { Actor } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import { type IdempotencyToken, NO_META } from '../../core/causality/version.ts'
+import { NO_META } from '../../core/causality/version.ts'
+import type { IdempotencyToken } from '../../core/causality/tokens.ts'
 import { COMBINED_UPDATE_BYTES_MAX } from '../../core/combined-writes.ts'
 import {
   type Carrier,

@@ -25,7 +25,7 @@ import {
 import type { KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
 import type { Failure, KeyOptions, PutOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import { baseReadPlan, defaultLifetimeMs, type KeyPlan, planAgain } from '../../dynamo/coordinator/plan.ts'
-import { readCurrent } from '../../dynamo/coordinator/write/put-base.ts'
+import { readCurrent } from '../../dynamo/coordinator/read/read-before-write.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings } from '../../dynamo/coordinator/read/quorum-read.ts'
 import {
   type WriteAttempt,

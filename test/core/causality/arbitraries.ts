@@ -1,18 +1,21 @@
 // fast-check generators for dots, dot sets, versions, and key states that a real history could produce.
 
 import * as fc from 'fast-check'
+import { tokenTombstonesOf, uniteTokenTombstones } from '../../../src/core/causality/attempts.ts'
 import {
-  type TokenTombstone,
-  tokenTombstonesOf,
+  type AttemptToken,
   IDEMPOTENCY_WINDOW_MS,
-  uniteTokenTombstones,
-} from '../../../src/core/causality/attempts.ts'
+  lastingTokenOf,
+  provisionalTokenOf,
+  type TokenTombstone,
+  tokenTombstoneOf,
+} from '../../../src/core/causality/tokens.ts'
 import { compareDots, type Dot, formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
 import { Span } from '../../../src/core/causality/span.ts'
 import { touched } from '../../../src/core/causality/touch.ts'
-import type { Content, AttemptToken, Version } from '../../../src/core/causality/version.ts'
+import type { Content, Version } from '../../../src/core/causality/version.ts'
 import {
   type Conflict,
   EMPTY_KEY_STATE,
@@ -37,12 +40,21 @@ export const anyDots: fc.Arbitrary<Dot[]> = fc.array(anyDot, { maxLength: 30 })
 
 export const anyDotSet: fc.Arbitrary<DotSet> = anyDots.map((dots) => DotSet.of(...dots))
 
-const anyToken: fc.Arbitrary<AttemptToken> = fc.record({
-  id: fc.constantFrom('1111111111111111', '2222222222222222', '3333333333333333'),
+const anyId = fc.constantFrom('1111111111111111', '2222222222222222', '3333333333333333')
+const anyKeyed = fc.record({
+  kind: fc.constant('keyed'),
+  id: anyId,
   fingerprint: fc.constantFrom('aaaaaaaa', 'bbbbbbbb'),
-  contextTimestamp: fc.nat(),
-  replaces: fc.boolean(),
 })
+const anyUnkeyed = fc.record({ kind: fc.constantFrom('fenced', 'brief'), id: anyId })
+/** A real timestamp is never 1, which the encoding reserves. */
+const anyContextTimestamp = fc.nat().filter((timestamp) => timestamp !== 1)
+
+const anyToken: fc.Arbitrary<AttemptToken> = fc.oneof(
+  fc.tuple(anyKeyed, anyContextTimestamp, fc.boolean()).map((fields) => lastingTokenOf(...fields)),
+  fc.tuple(anyUnkeyed, anyContextTimestamp, fc.boolean()).map((fields) => lastingTokenOf(...fields)),
+  fc.tuple(anyUnkeyed, fc.boolean()).map((fields) => provisionalTokenOf(...fields)),
+)
 
 const anyContent: fc.Arbitrary<Content> = fc.record({
   contentType: fc.oneof(fc.constantFrom('application/json', 'text/plain'), fc.string()),
@@ -70,10 +82,13 @@ export const anyTokenTombstones: fc.Arbitrary<TokenTombstone[]> = fc
   .uniqueArray(
     fc
       .tuple(
-        anyVersion().filter(({ token }) => token !== null),
+        fc.oneof(anyKeyed, anyUnkeyed, fc.record({ kind: fc.constant('cancellation'), id: anyId })),
+        anyDot,
+        anyTime,
+        fc.boolean(),
         fc.boolean(),
       )
-      .map(([version, supersedesDuplicates]) => tokenTombstonesOf([version], supersedesDuplicates)[0]!),
+      .map((fields) => tokenTombstoneOf(...fields)),
     { maxLength: 3, selector: ({ id, dot }) => `${id} ${formatDot(dot)}` },
   )
   .map((tokenTombstones) =>
@@ -157,7 +172,10 @@ export function histories(
       // Clocks may be slow or fast, so a write without a context can have any timestamp.
       const timestamp = Math.max(hybridFromMs(late), greatest + later)
       const content = { contentType: 'text/plain', meta: [], bytes: Buffer.of(counter) }
-      const reported = token && { ...token, contextTimestamp: greatest }
+      // Only a write's first attempt is provisional.
+      const isFirst = writes.every(({ version }) => version.token?.id !== token?.id)
+      const reported =
+        token && (token.isProvisional && isFirst ? token : lastingTokenOf(token, greatest, token.replaces))
       const written: Version = {
         dot: { actor: ACTORS[from]!, counter },
         timestamp,

@@ -15,7 +15,7 @@ import {
   tombstonesToCarry,
   uniteContexts,
 } from '../../../src/core/causality/context-token.ts'
-import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/causality/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/causality/tokens.ts'
 import { formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
@@ -98,7 +98,7 @@ describe('a context token', () => {
     const tokenTombstones = Array.from({ length: 100 }, (_, i) => ({
       ...{
         id: String(i).padStart(16, '0'),
-        fingerprint: 'f'.repeat(8),
+        kind: 'fenced' as const,
         replaces: i % 2 === 0,
         supersedesDuplicates: i % 3 > 0,
       },
@@ -122,7 +122,7 @@ describe('a context token', () => {
     const tokenTombstones = Array.from({ length: 300 }, (_, i) => ({
       ...{
         id: String(i).padStart(16, '0'),
-        fingerprint: 'f'.repeat(8),
+        kind: 'fenced' as const,
         replaces: false,
         supersedesDuplicates: i % 2 > 0,
       },
@@ -142,7 +142,7 @@ describe('a context token', () => {
     const tokenTombstones = Array.from({ length: 40 }, (_, i) => ({
       ...{
         id: String(i).padStart(16, '0'),
-        fingerprint: 'f'.repeat(8),
+        kind: 'fenced' as const,
         replaces: false,
         supersedesDuplicates: i % 2 > 0,
       },

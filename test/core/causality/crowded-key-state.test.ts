@@ -55,7 +55,12 @@ function siblings(): Version[] {
     dot: { actor: 'aaaaaaaaaaaaaaaa', counter: i + 1 },
     timestamp: i,
     expiresAtMs: null,
-    token: { id: i.toString(16).padStart(16, '0'), fingerprint: 'ffffffff', contextTimestamp: 0, replaces: false },
+    token: {
+      id: i.toString(16).padStart(16, '0'),
+      kind: 'fenced' as const,
+      isProvisional: true as const,
+      replaces: false,
+    },
     content,
   }))
 }

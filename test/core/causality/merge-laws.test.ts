@@ -5,11 +5,10 @@ import { describe, expect, test } from 'vitest'
 import {
   areDuplicateAttempts,
   isObsoleteAttempt,
-  fencedTokenOf,
-  provisionalTokenOf,
   tokenTombstonesOf,
   withoutDuplicateAttempts,
 } from '../../../src/core/causality/attempts.ts'
+import { contextTimestampOf, lastingTokenOf, provisionalTokenOf } from '../../../src/core/causality/tokens.ts'
 import { formatDot, sameDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import {
@@ -36,6 +35,7 @@ import {
 import { compareByTimestamp, originOf } from '../../../src/core/causality/version.ts'
 import { anyDots, histories, ACTORS, keyStatesOfHistory, type Written } from './arbitraries.ts'
 import { runDetailsOf } from '../../run-details.ts'
+import { keyedToken } from './keyed-token.ts'
 
 const reported = (keyState: KeyState): unknown => ({
   versions: keyState.versions.map((v) => `${formatDot(v.dot)}@${v.timestamp}`),
@@ -119,8 +119,8 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
               const timestamp =
                 Math.max(0, ...[...keyState.versions, ...(record?.versions ?? [])].map((v) => v.timestamp)) + 1
               const dot = { actor: ACTORS[from]!, counter: ++counter }
-              const provisional = provisionalTokenOf(fencedTokenOf('4444444444444444'))
-              const token = [null, provisional, { ...provisional, contextTimestamp: 1 }][tokenKind]!
+              const fenced = { kind: 'fenced', id: '4444444444444444' } as const
+              const token = [null, provisionalTokenOf(fenced, false), lastingTokenOf(fenced, 0, false)][tokenKind]!
               keyState = writeKeyState({ dot, timestamp, expiresAtMs: null, token, content: null }, context, [])
             }
             // A context may name dots that this replica lacks, or that it already has.
@@ -194,7 +194,9 @@ test('siblings: every removed version leads to a survivor, through writes that s
         return heard.filter(({ version: other, context }) => {
           if (context.has(version.dot)) return true
           const wasSeen = heard.some((one) => one.context.has(other.dot))
-          return wasSeen && areDuplicateAttempts(version, other) && (token?.contextTimestamp ?? 0) < other.timestamp
+          return (
+            wasSeen && areDuplicateAttempts(version, other) && (token ? contextTimestampOf(token) : 0) < other.timestamp
+          )
         })
       }
       const survivors = new Set<Written>(
@@ -221,7 +223,7 @@ test('siblings: if two retried writes each replace the first attempt of the othe
     dot: { actor: ACTORS[0], counter: timestamp },
     timestamp,
     expiresAtMs: null,
-    token: { id, fingerprint: '00000000', contextTimestamp, replaces: false },
+    token: keyedToken(id, contextTimestamp),
     content: null,
   })
   const [firstX, firstY] = [attempt('x', 1), attempt('y', 2)]

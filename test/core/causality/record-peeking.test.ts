@@ -8,8 +8,9 @@ import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { peekDot, peekExpiry } from '../../../src/core/causality/record-peeking.ts'
 import { listedKeyOf, listedKeyOfEntry } from '../../../src/dynamo/replica/listed-key.ts'
 import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
+import { keyedToken } from './keyed-token.ts'
 
-const TOKEN = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 5, replaces: false }
+const TOKEN = keyedToken('7777777777777777', 5)
 const anyVersion = fc.record({
   dot: fc.record({ actor: fc.constant('0101010101010101'), counter: fc.integer({ min: 1, max: 2 ** 40 }) }),
   timestamp: fc.maxSafeNat(),

@@ -3,12 +3,8 @@
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
-import {
-  compareTokenTombstones,
-  latestTombstones,
-  type TokenTombstone,
-  uniteTokenTombstones,
-} from '../../../src/core/causality/attempts.ts'
+import { compareTokenTombstones, latestTombstones, uniteTokenTombstones } from '../../../src/core/causality/attempts.ts'
+import type { TokenTombstone } from '../../../src/core/causality/tokens.ts'
 import { decodeTokenTombstones, encodeTokenTombstones } from '../../../src/core/causality/token-tombstone-bytes.ts'
 
 const ACTORS = ['a', 'b', 'c'].map((digit) => digit.repeat(16))
@@ -16,7 +12,15 @@ const ACTORS = ['a', 'b', 'c'].map((digit) => digit.repeat(16))
 function tokenOf([n, supersedesDuplicates]: [number, boolean]): TokenTombstone {
   const id = (n >> 1).toString(16).padStart(16, '0')
   const dot = { actor: ACTORS[n % 3]!, counter: n + 1 }
-  return { id, fingerprint: '01234567', dot, timestamp: (n * 37) % 50, replaces: n % 5 === 0, supersedesDuplicates }
+  return {
+    id,
+    kind: 'keyed' as const,
+    fingerprint: '01234567',
+    dot,
+    timestamp: (n * 37) % 50,
+    replaces: n % 5 === 0,
+    supersedesDuplicates,
+  }
 }
 
 const lists = (minLength: number) =>

@@ -9,7 +9,7 @@ import { type KeyState, mergeKeyStates } from '../../../src/core/causality/key-s
 import { Ring } from '../../../src/core/ring/ring.ts'
 import { SharedFanOuts } from '../../../src/dynamo/coordinator/replicas/fan-out.ts'
 import { type KeyPlan, planFor } from '../../../src/dynamo/coordinator/plan.ts'
-import { readCurrent } from '../../../src/dynamo/coordinator/write/put-base.ts'
+import { readCurrent } from '../../../src/dynamo/coordinator/read/read-before-write.ts'
 import { read } from '../../../src/dynamo/coordinator/read/quorum-read.ts'
 import type { ReadAnswer, WriteAnswer } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'

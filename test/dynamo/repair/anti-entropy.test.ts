@@ -3,7 +3,7 @@
 import { expect, test, vi } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { ClusterView } from '../../../src/core/membership/cluster-view.ts'
-import type { AttemptToken } from '../../../src/core/causality/version.ts'
+import type { AttemptToken } from '../../../src/core/causality/tokens.ts'
 import { LEAVES } from '../../../src/core/merkle/merkle-tree.ts'
 import { keyHash, leafOfHash } from '../../../src/core/ring/key-hash.ts'
 import type { KeyName } from '../../../src/core/ring/partition.ts'
@@ -11,6 +11,7 @@ import type { SyncReply } from '../../../src/support/protocol/repair-messages.ts
 import { putOver } from '../../core/causality/model-replica.ts'
 import { A, B, keyIn, PARTITIONS, version, write } from '../replica/memory-primary.ts'
 import { syncingPrimaries } from './syncing-primaries.ts'
+import { keyedToken } from '../../core/causality/keyed-token.ts'
 
 const NAMES = ['x', 'y', 'z']
 
@@ -83,7 +84,7 @@ test('a sync fails if the peer loses its storage between two pages', async () =>
 test('versions superseded by an attempt that a token tombstone rejected are removed by a sync', async () => {
   const [x, y] = await syncingPrimaries(NAMES)
   const key = keyIn(x!.clusterView, 1)
-  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
+  const token = keyedToken('7777777777777777')
   const first = { actor: A, counter: 1 }
   for (const primary of [x!, y!]) {
     await primary.receive(key, write(version(first, 'first', token)))
@@ -191,7 +192,9 @@ test('a bootstrapping replica gets records with token tombstones once, and only 
   const [x, y, z] = await syncingPrimaries(NAMES)
   const token = (id: number): AttemptToken => ({
     id: `${id}`.padStart(16, '0'),
+    kind: 'keyed' as const,
     fingerprint: '11111111',
+    isProvisional: false,
     contextTimestamp: 0,
     replaces: false,
   })

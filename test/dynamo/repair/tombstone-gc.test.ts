@@ -1,7 +1,7 @@
 // Tombstone GC scans only the leaves that may be due. It must miss nothing, and scan nothing else.
 import * as fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
-import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/causality/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/causality/tokens.ts'
 import { lastActorOf } from '../../../src/core/causality/actor.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { decodeRecord } from '../../../src/core/causality/record-encoding.ts'
@@ -20,6 +20,7 @@ import {
   version,
   write,
 } from '../replica/memory-primary.ts'
+import { keyedToken } from '../../core/causality/keyed-token.ts'
 
 const PEERS = ['y', 'z'] as const
 const NEVER = new AbortController().signal
@@ -85,7 +86,7 @@ class PurgingPrimary {
     const key = keyIn(this.primary.clusterView, number)
     const { keyState } = await this.primary.replica.localRead(key, false)
     const id = String(how.token ?? 0).padStart(16, '0')
-    const token = how.token === undefined ? null : { id, fingerprint: '00000000', contextTimestamp: 0, replaces: false }
+    const token = how.token === undefined ? null : keyedToken(id)
     const expiresAtMs = how.ttlMs === undefined ? null : this.nowMs + how.ttlMs
     const made = {
       ...version({ actor: ++this.#counter % 2 === 0 ? A : B, counter: this.#counter }, text, token),

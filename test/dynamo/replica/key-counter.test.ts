@@ -1,7 +1,7 @@
 // When two replicas' counts of a partition are equal.
 
 import { expect, test } from 'vitest'
-import { fencedTokenOf, provisionalTokenOf } from '../../../src/core/causality/attempts.ts'
+import { provisionalTokenOf } from '../../../src/core/causality/tokens.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { KeyRecord } from '../../../src/core/causality/record.ts'
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
@@ -13,7 +13,7 @@ const EXPIRES_AT_MS = 2e12
 
 /** Every other record has a token, and is therefore stored in the general form. */
 function recordOf(counter: number, expiresAtMs = EXPIRES_AT_MS): KeyRecord {
-  const token = counter % 2 === 0 ? provisionalTokenOf(fencedTokenOf('0123456789abcdef')) : null
+  const token = counter % 2 === 0 ? provisionalTokenOf({ kind: 'fenced', id: '0123456789abcdef' }, false) : null
   const versions = [{ ...version({ actor: A, counter }, 'value'), expiresAtMs, token }]
   return { versions, past: DotSet.empty(), span: null, tokenTombstones: [] }
 }

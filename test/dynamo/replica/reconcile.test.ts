@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { A, B, keyIn, memoryPrimaries, NOW_MS, version, write } from './memory-primary.ts'
+import { keyedToken } from '../../core/causality/keyed-token.ts'
 
 const d0 = { actor: A, counter: 1 }
 const d1 = { actor: B, counter: 1 }
@@ -49,7 +50,13 @@ test('a replica that has purged a write learns its token tombstone from the peer
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   primary!.replica.sync.joinClock(key.partition, DotSet.of(d0))
-  const mark = { id: '7777777777777777', fingerprint: '11111111', replaces: false, supersedesDuplicates: true }
+  const mark = {
+    id: '7777777777777777',
+    kind: 'keyed' as const,
+    fingerprint: '11111111',
+    replaces: false,
+    supersedesDuplicates: true,
+  }
   const token = { ...mark, dot: d0, timestamp: hybridFromMs(NOW_MS) }
   const stub = { versions: [], seen: DotSet.of(d0), tokenTombstones: [token] }
   const forgotten = { ...token, id: '8888888888888888', timestamp: hybridFromMs(NOW_MS - 25 * 3600 * 1000) }
@@ -66,7 +73,7 @@ test('an expired token tombstone is not accepted from a peer', async () => {
   const key = keyIn(primary!.clusterView, 1)
   const latest = write(version(d1, 'latest'), DotSet.of(d0))
   await primary!.receive(key, latest)
-  const of = { fingerprint: '11111111', replaces: false, supersedesDuplicates: true, dot: d0 }
+  const of = { kind: 'keyed' as const, fingerprint: '11111111', replaces: false, supersedesDuplicates: true, dot: d0 }
   const forgotten = { ...of, id: '7777777777777777', timestamp: hybridFromMs(NOW_MS - 25 * 3600 * 1000) }
   const kept = { ...of, id: '8888888888888888', timestamp: hybridFromMs(NOW_MS - 23 * 3600 * 1000) }
   const options = { intent: 'repair', conflict: 'siblings', durable: false, returnContext: true } as const
@@ -84,9 +91,15 @@ test('a replica refuses versions that it lost as old, but records no token tombs
   // Both attempts arrived, and then the record was lost from memory. A read finds them on other replicas and writes
   // them back.
   primary!.replica.sync.joinClock(key.partition, DotSet.of(d0, d1))
-  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
+  const token = keyedToken('7777777777777777')
   const versions = [d0, d1].map((dot) => ({ ...version(dot, 'value'), token }))
-  const of = { id: '8888888888888888', fingerprint: '11111111', replaces: false, supersedesDuplicates: true }
+  const of = {
+    id: '8888888888888888',
+    kind: 'keyed' as const,
+    fingerprint: '11111111',
+    replaces: false,
+    supersedesDuplicates: true,
+  }
   const older = { ...of, dot: { actor: A, counter: 7 }, timestamp: hybridFromMs(NOW_MS) }
   const keyState = { versions, seen: DotSet.of(d0, d1, older.dot), tokenTombstones: [older] }
   const options = { intent: 'repair', conflict: 'siblings', durable: false, returnContext: true } as const
@@ -103,7 +116,13 @@ test('a version that the local stub has not seen is restored too', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   primary!.replica.sync.joinClock(key.partition, DotSet.of(d0, d1))
-  const of = { id: '7777777777777777', fingerprint: '11111111', replaces: false, supersedesDuplicates: false }
+  const of = {
+    id: '7777777777777777',
+    kind: 'keyed' as const,
+    fingerprint: '11111111',
+    replaces: false,
+    supersedesDuplicates: false,
+  }
   const stub = {
     versions: [],
     seen: DotSet.of(d1),

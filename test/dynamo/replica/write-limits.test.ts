@@ -11,10 +11,11 @@ import { type KeyState, writeKeyState } from '../../../src/core/causality/key-st
 import type { RefusalReason } from '../../../src/support/protocol/messages.ts'
 import { reasonToRefuse } from '../../../src/dynamo/replica/write-limits.ts'
 import { A, B, NOW_MS, version } from './memory-primary.ts'
+import { keyedToken } from '../../core/causality/keyed-token.ts'
 
 const LIMITS = { siblingsMax: 10, siblingBytesMax: 1 << 20, clockBoundMs: 500 }
 const TIME = { wallMs: NOW_MS, time: hybridFromMs(NOW_MS) }
-const TOKEN = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
+const TOKEN = keyedToken('7777777777777777')
 
 function at(ms: number, of: Version): Version {
   return { ...of, timestamp: hybridFromMs(ms) }

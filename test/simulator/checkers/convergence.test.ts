@@ -100,6 +100,7 @@ test('reports different clocks, in a full comparison only', async () => {
 test('reports different token tombstones, in a full comparison only', async () => {
   const token = {
     id: '1111111111111111',
+    kind: 'keyed' as const,
     fingerprint: 'aaaaaaaa',
     timestamp: hybridFromMs(WALL_EPOCH_MS),
     replaces: false,

@@ -1,6 +1,9 @@
 // The read before a PUT, a DELETE or a touch. Like a GET, it tries the fast path first (`fast-read.ts`).
 
-import type { KeyPlan } from '../plan.ts'
+import type { DotSet } from '../../../core/causality/dot-set.ts'
+import type { Explanation } from '../explanation.ts'
+import { byPrimaries, type KeyPlan, withHalfTimeout } from '../plan.ts'
+import { countReachable, linksToWrite } from '../replicas/quorum-reachability.ts'
 import { RequestBatch } from '../request-batch.ts'
 import { ReadFastPath, type TurnReader } from './fast-read.ts'
 import {
@@ -50,4 +53,33 @@ export function readBeforeWrite(
     })
     if (!fastPath.tryStart(plan.name, 0)) resolve(readInRounds())
   })
+}
+
+/**
+ * A best-effort read that lowers its requirements step by step, because any one replica may know of an earlier attempt.
+ * If it fails, the write still proceeds: replicas deduplicate attempts by their idempotency token.
+ */
+export async function readCurrent(
+  deps: ReadingDeps,
+  first: KeyPlan,
+  mustInclude: DotSet | null,
+  explanation: Explanation | null,
+): Promise<ReadUnderSettings & { readonly includesContext: boolean }> {
+  // Wait for the links that the write needs anyway, but not for a read quorum.
+  await linksToWrite(deps, first)
+  const readPlanOf = (plan: KeyPlan): KeyPlan => withHalfTimeout(plan, deps.clock.monotonic())
+  const bestEffort = { waitsForLinks: false, readPlanOf, explanation }
+  let last = await readBeforeWrite(deps, first, { ...bestEffort, mustInclude })
+  if (last.found.type === 'read') return { ...last, includesContext: true }
+  if (last.found.type === 'context-not-reached') last = await readUnderCurrentSettings(deps, last.plan, bestEffort)
+  // Try all reachable replicas, then any single one. Each try may use half of the remaining time, so there are only
+  // two.
+  const most = countReachable(deps, byPrimaries(last.plan), last.plan.r - 1)
+  for (const r of new Set([Math.max(1, most), 1])) {
+    if (last.found.type === 'read') break
+    // N may have fallen since `r` was chosen.
+    const withLowerR = (plan: KeyPlan): KeyPlan => ({ ...readPlanOf(plan), r: Math.min(r, plan.n) })
+    last = await readUnderCurrentSettings(deps, last.plan, { ...bestEffort, readPlanOf: withLowerR })
+  }
+  return { ...last, includesContext: false }
 }

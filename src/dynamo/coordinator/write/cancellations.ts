@@ -10,8 +10,9 @@
 //
 // Invariant: a cancellation is written only after its writer has passed, and matches no version that has seen that writer.
 
-import { type TokenTombstone, uniteTokenTombstones } from '../../../core/causality/attempts.ts'
-import { cancellationOf, isCancelled } from '../../../core/causality/conditional-tokens.ts'
+import { uniteTokenTombstones } from '../../../core/causality/attempts.ts'
+import type { TokenTombstone } from '../../../core/causality/tokens.ts'
+import { cancellationOf, isCancelled } from '../../../core/causality/cancellation.ts'
 import { compareDots, parseDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import type { KeyState } from '../../../core/causality/key-state.ts'

@@ -2,8 +2,7 @@
 //
 // Invariant: a returned context never covers a live version that the client was not shown.
 
-import { hasLastingToken } from '../../../core/causality/attempts.ts'
-import { isBriefToken } from '../../../core/causality/conditional-tokens.ts'
+import { answersRetries } from '../../../core/causality/tokens.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
 import { sameDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
@@ -76,7 +75,7 @@ export function storedOutcome(
 
 function isCreation(version: Version, hadLiveValue: boolean | null, context: CausalContext): boolean {
   // A retry must report the same outcome as the first attempt, so an idempotent write takes it from its token.
-  if (version.token && (hasLastingToken(version) || isBriefToken(version.token))) return !version.token.replaces
+  if (version.token && answersRetries(version.token)) return !version.token.replaces
   // If no replica can tell, a client that had seen nothing is taken to have created the key.
   return hadLiveValue === null ? context.seen.isEmpty : !hadLiveValue
 }

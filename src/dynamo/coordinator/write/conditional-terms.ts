@@ -1,23 +1,22 @@
 // Gives a conditional write its token, and decides what it tells the replicas when it asks for their turns.
 //
 // The Node client numbers its conditional writes, and a busy key must not keep a token tombstone for each. So they get
-// brief tokens (`core/causality/conditional-tokens.ts`), and still take effect at most once:
+// brief tokens (`core/causality/tokens.ts`), and still take effect at most once:
 // - A retry leaves a token tombstone, which a late first attempt finds. The tombstone outlasts that attempt's deadline,
 //   and a node that was paused for longer refuses it (`paused-writes.ts`).
 // - A first attempt leaves none, but the replicas remember it (`replica/stored-attempts.ts`). If they may have forgotten
 //   it, a retry that names an ETag is safe anyway, because that attempt has ended the ETag. Any other retry is refused.
 
-import { briefTokenOf, isBriefToken } from '../../../core/causality/conditional-tokens.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
-import type { IdempotencyToken } from '../../../core/causality/version.ts'
+import { provisionalTokenOf, type WriteToken } from '../../../core/causality/tokens.ts'
 import { hexOf } from '../../../core/hash64.ts'
 import type { Precondition } from '../operations.ts'
 import type { KeyPlan } from '../plan.ts'
 import { replacedBy } from './cancellations.ts'
 import { tokenIdOf, writeNumberIn } from './idempotency.ts'
 import { heldSince } from './paused-writes.ts'
-import { lastingTokenOf, namesEtags, type WriteOptions } from './put-base.ts'
 import type { TurnDeps, TurnTerms } from './turn.ts'
+import { namesEtags, retryTokenOf, type WriteOptions } from './write-tokens.ts'
 
 export type ConditionalOptions = WriteOptions & { readonly precondition: Precondition }
 
@@ -34,42 +33,41 @@ export function tokenOf(
   plan: KeyPlan,
   options: WriteOptions,
   isExact: boolean,
-): IdempotencyToken | null {
+): WriteToken | null {
   const { bucket, key, idempotencyKey, fence } = options
   if (idempotencyKey !== undefined && writeNumberIn(idempotencyKey))
-    return briefTokenOf(tokenIdOf(bucket, key, idempotencyKey))
+    return { kind: 'brief', id: tokenIdOf(bucket, key, idempotencyKey) }
   // Only a version with a token can be cancelled.
   if (isExact && idempotencyKey === undefined && fence === undefined && hasSiblings(plan))
-    return briefTokenOf(hexOf({ hi: random.next() * 2 ** 32, lo: random.next() * 2 ** 32 }))
-  return 'content' in options ? lastingTokenOf(plan, options) : null
+    return { kind: 'brief', id: hexOf({ hi: random.next() * 2 ** 32, lo: random.next() * 2 ** 32 }) }
+  return 'content' in options ? retryTokenOf(plan, options) : null
 }
 
 /** Whether the write is a retry whose condition could hold although its first attempt has passed and left no trace. */
 export function mustRuleOutEarlierAttempt(
   { precondition, retryAgeMs }: ConditionalOptions,
-  token: IdempotencyToken | null,
+  token: WriteToken | null,
 ): boolean {
-  return retryAgeMs !== undefined && isBriefToken(token) && !namesEtags(precondition)
+  return retryAgeMs !== undefined && token?.kind === 'brief' && !namesEtags(precondition)
 }
 
 export function termsOf(
   deps: TurnDeps,
   plan: KeyPlan,
   options: ConditionalOptions,
-  token: IdempotencyToken | null,
+  token: WriteToken | null,
 ): TurnTerms {
   const valueBytes = 'content' in options ? options.content.bytes.length : 0
   const holdMs = HOLD_MS + Math.ceil(valueBytes / NARROW_LINK_BYTES_PER_MS)
   if (token === null) return { holdMs, claim: undefined, briefToken: null }
-  const { id, fingerprint } = token
   const { precondition } = options
   const claim = {
-    token: id,
+    token: token.id,
     replaces: hasSiblings(plan) ? replacedBy(precondition) : null,
     retryAgeMs: mustRuleOutEarlierAttempt(options, token) ? ageOfFirstAttempt(deps, options) : 0,
   }
   const replaces = precondition.type === 'match'
-  return { holdMs, claim, briefToken: isBriefToken(token) ? { id, fingerprint, contextTimestamp: 0, replaces } : null }
+  return { holdMs, claim, briefToken: token.kind === 'brief' ? provisionalTokenOf(token, replaces) : null }
 }
 
 /** How long ago the first attempt was sent at most, with a margin for the time that the messages take. */

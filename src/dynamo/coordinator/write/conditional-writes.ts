@@ -6,9 +6,8 @@
 // waits for the turns, in an order that cannot deadlock.
 
 import { writesOf } from '../../../core/causality/attempts.ts'
-import { isBriefToken } from '../../../core/causality/conditional-tokens.ts'
 import { holds } from '../../../core/causality/key-state.ts'
-import type { IdempotencyToken } from '../../../core/causality/version.ts'
+import type { WriteToken } from '../../../core/causality/tokens.ts'
 import { effectiveQuorum } from '../../../core/quorum/level.ts'
 import type { Eventually } from '../../../core/receiver.ts'
 import { idOf } from '../../../core/ring/partition.ts'
@@ -76,7 +75,7 @@ export class ConditionalWrites {
   /** Checks the condition whenever another write may have changed the key, and tries again while it holds. */
   async #contend<T extends Outcome>(
     write: ConditionalWrite<T>,
-    token: IdempotencyToken | null,
+    token: WriteToken | null,
     contenders: Contenders,
   ): Promise<T | Failure> {
     const { clock, hedgeMs, random } = this.#deps
@@ -90,7 +89,7 @@ export class ConditionalWrites {
       if (needsCheck) {
         const checkedAt = clock.monotonic()
         const look = new Turn(this.#deps, plan, { ...termsOf(this.#deps, plan, options, token), holdMs: NO_HOLD })
-        const base = await readBase(this.#deps, started, options, token, this.#expiries, look)
+        const base = await readBase(this.#deps, started, { options, token, turn: look }, this.#expiries)
         if ('type' in base) return base
         checkMs = clock.monotonic() - checkedAt
       }
@@ -113,7 +112,7 @@ export class ConditionalWrites {
    */
   async #try<T extends Outcome>(
     write: ConditionalWrite<T>,
-    token: IdempotencyToken | null,
+    token: WriteToken | null,
     contenders: Contenders,
     asking: 'at-once' | { readonly checkMs: number },
   ): Promise<T | Failure | null> {
@@ -125,7 +124,7 @@ export class ConditionalWrites {
     contenders.beginTry()
     try {
       if (asking !== 'at-once') await turn.queue(asking.checkMs)
-      const base = await readBase(deps, started, options, token, this.#expiries, turn)
+      const base = await readBase(deps, started, { options, token, turn }, this.#expiries)
       outcome = 'type' in base ? base : await this.#writeInTurn(write, base, inTurn)
       return outcome.type === 'quorum-not-met' && turn.wasRefused && !turn.mayBeStored ? null : outcome
     } finally {
@@ -158,9 +157,9 @@ export class ConditionalWrites {
 
   async #writeWithoutTurn<T extends Outcome>(
     write: ConditionalWrite<T>,
-    token: IdempotencyToken | null,
+    token: WriteToken | null,
   ): Promise<T | Failure> {
-    const base = await readBase(this.#deps, write.started, write.options, token, this.#expiries)
+    const base = await readBase(this.#deps, write.started, { options: write.options, token }, this.#expiries)
     if ('type' in base) return base
     const { started, attempt, context, read } = base
     invariant(read !== null, 'a conditional write has read its key')
@@ -184,7 +183,7 @@ export class ConditionalWrites {
     const isOnlyWrite = holds(keyState.versions, version.dot) && writesOf(keyState.versions).length === 1
     if (isOnlyWrite && (await turn.confirm(read))) return { ...attempt, inTurn }
     // Only an absent replica could still tell, and the client's call is not to wait for that one.
-    return !isOnlyWrite && isBriefToken(version.token) ? undecidedRetry(plan) : withoutTurn(plan, turn, 'unknown')
+    return !isOnlyWrite && version.token?.kind === 'brief' ? undecidedRetry(plan) : withoutTurn(plan, turn, 'unknown')
   }
 
   /**

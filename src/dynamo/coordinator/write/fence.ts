@@ -13,10 +13,9 @@
 // A late attempt cannot just take the end of its fence as its timestamp. In `lww` it would bring back a key that was
 // deleted after its retry, once the tombstone is purged.
 
-import { fencedTokenOf } from '../../../core/causality/attempts.ts'
 import { hybridFromMs, type HybridTime, msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
-import type { IdempotencyToken } from '../../../core/causality/version.ts'
+import type { FencedToken } from '../../../core/causality/tokens.ts'
 import { emptyResult } from '../answers.ts'
 import type { Failure, RetryOptions } from '../operations.ts'
 import type { KeyPlan } from '../plan.ts'
@@ -37,9 +36,9 @@ export function missesFence({ fence }: RetryOptions, arrivedAt: HybridTime): boo
 }
 
 /** The token that a PUT takes from its fence. Null if it needs none, or has an idempotency key of its own. */
-export function tokenOfFence({ settings }: KeyPlan, { fence, idempotencyKey }: RetryOptions): IdempotencyToken | null {
+export function tokenOfFence({ settings }: KeyPlan, { fence, idempotencyKey }: RetryOptions): FencedToken | null {
   if (fence === undefined || idempotencyKey !== undefined || policyOf(settings).ordersByTimestamp) return null
-  return fencedTokenOf(fence.id)
+  return { kind: 'fenced', id: fence.id }
 }
 
 /**

@@ -3,7 +3,8 @@
 
 import { crc32 } from 'node:zlib'
 import { hashOfFields, hashOfLongBytes, hexOf } from '../../../core/hash64.ts'
-import type { Content, IdempotencyToken } from '../../../core/causality/version.ts'
+import type { Content } from '../../../core/causality/version.ts'
+import type { IdempotencyToken } from '../../../core/causality/tokens.ts'
 import type { WriteNumber } from '../../../core/write-number.ts'
 
 export function tokenIdOf(bucket: string, key: string, idempotencyKey: string): string {

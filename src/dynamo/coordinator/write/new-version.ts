@@ -9,7 +9,8 @@ import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
 import { sameDot } from '../../../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
-import { compareByTimestamp, type Content, type AttemptToken, type Version } from '../../../core/causality/version.ts'
+import { type AttemptToken, contextTimestampOf } from '../../../core/causality/tokens.ts'
+import { compareByTimestamp, type Content, type Version } from '../../../core/causality/version.ts'
 import { holds, type KeyState, writeKeyState } from '../../../core/causality/key-state.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
 import type { PartitionId } from '../../../core/ring/partition.ts'
@@ -181,7 +182,7 @@ function timestampOf(deps: TimestampDeps, draft: VersionDraft, context: CausalCo
   const { clock, clockBoundMs, hybrid } = deps
   const { arrivedAt, token, read, inTurn } = draft
   if (inTurn && read) return Math.max(inTurn.turn.timestamp, timestampAfter(latestKnown(read)))
-  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
+  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token ? contextTimestampOf(token) : 0))
   return isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
 }
 

@@ -7,8 +7,10 @@
 // every idempotent write since this one was sent. Atomic buckets need no such read: see `covers` in
 // atomic/model/result-window.ts.
 
-import { IDEMPOTENCY_WINDOW_MS } from '../../../core/causality/attempts.ts'
+import { TOKEN_TOMBSTONES_MAX } from '../../../core/causality/attempts.ts'
+import { BRIEF_WINDOW_MS, IDEMPOTENCY_WINDOW_MS, type WriteToken } from '../../../core/causality/tokens.ts'
 import { msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
+import type { KeyState } from '../../../core/causality/key-state.ts'
 import { isLive, type Version } from '../../../core/causality/version.ts'
 import { effectiveQuorum } from '../../../core/quorum/level.ts'
 import { emptyResult } from '../answers.ts'
@@ -45,6 +47,16 @@ export interface Window {
   readonly forgottenUpToMs?: number
   /** Whether the key forgets all of these writes when its value expires. */
   readonly endsWithValue: boolean
+}
+
+/** What a key of a `siblings` or `lww` bucket remembers of the writes with this kind of token. */
+export function tokenWindowOf({ tokenTombstones }: KeyState, { kind }: WriteToken, nowMs: number): Window {
+  return {
+    timesMs: tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp)),
+    lengthMax: TOKEN_TOMBSTONES_MAX,
+    forgottenUpToMs: kind === 'brief' ? nowMs - BRIEF_WINDOW_MS : 0,
+    endsWithValue: false,
+  }
 }
 
 /** The monotonic time since which a pause may have delayed an idempotent write; null for any other write. */

@@ -10,7 +10,7 @@
 //
 // An eviction mark counts as a stored version, since it stands for the versions that a replica has evicted.
 
-import type { TokenTombstone } from '../../../core/causality/attempts.ts'
+import type { TokenTombstone } from '../../../core/causality/tokens.ts'
 import type { CausalContext } from '../../../core/causality/context-token.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
@@ -21,7 +21,7 @@ import { strictPrimariesNeeded } from '../../../core/quorum/guarantee.ts'
 import type { Written } from '../../replica/write-reply.ts'
 import type { HeldUpDeps } from './paused-writes.ts'
 import type { KeyPlan } from '../plan.ts'
-import { readCurrent } from './put-base.ts'
+import { readCurrent } from '../read/read-before-write.ts'
 import type { Answered } from '../replicas/replica-answers.ts'
 import { type KnownKeyState, knownTo, readEach } from '../read/read-primaries.ts'
 import { isNotApplied, type WriteRoundResult } from '../write-result.ts'

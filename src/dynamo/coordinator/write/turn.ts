@@ -11,10 +11,11 @@
 //
 // Invariant: a replica is asked for a turn once, so its answer shows the key as it was while it gave that turn.
 
-import { isCancelled } from '../../../core/causality/conditional-tokens.ts'
+import { isCancelled } from '../../../core/causality/cancellation.ts'
 import { type Dot, parseDot } from '../../../core/causality/dot.ts'
 import { type HybridTime, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
-import type { AttemptToken, Version } from '../../../core/causality/version.ts'
+import type { ProvisionalToken } from '../../../core/causality/tokens.ts'
+import type { Version } from '../../../core/causality/version.ts'
 import type { FeatureSupport } from '../../../core/feature-levels.ts'
 import { hasMajorityOf } from '../../../core/quorum/level.ts'
 import { race } from '../../../errors.ts'
@@ -38,7 +39,7 @@ export interface TurnTerms {
   readonly holdMs: number
   readonly claim: TurnClaim | undefined
   /** The write's token if it is brief, so that only the replicas' memory may know of an earlier attempt. */
-  readonly briefToken: AttemptToken | null
+  readonly briefToken: ProvisionalToken | null
 }
 
 export const NO_TURN: RequestFailure = { type: 'refused', reason: 'no-turn' }

@@ -15,7 +15,7 @@
 //   level recognize that case by the length. A window that reaches this length only because of its numberings
 //   (`result-entries.ts`) begins with an `unabridged` entry, which is the first entry that any node pushes out.
 
-import type { IdempotencyToken } from '../../../core/causality/version.ts'
+import type { IdempotencyToken } from '../../../core/causality/tokens.ts'
 import type { WriteNumber } from '../../../core/write-number.ts'
 import {
   ENTRY_BYTES,

@@ -6,11 +6,10 @@
 // saw.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../core/bytes.ts'
-import { IDEMPOTENCY_WINDOW_MS } from '../../../core/causality/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS, type IdempotencyToken } from '../../../core/causality/tokens.ts'
 import { compareDots, type Dot, sameDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import { type HybridTime, hybridFromMs } from '../../../core/causality/hybrid-clock.ts'
-import type { IdempotencyToken } from '../../../core/causality/version.ts'
 import { hashOfFields } from '../../../core/hash64.ts'
 import { type Element, type Entry, newestOf, type Renderer } from './chunk.ts'
 import type { DataType, Packed } from './data-type.ts'

@@ -9,7 +9,7 @@
 //
 // Invariant: only a share's actor changes it, and only starting from the share's newest state.
 
-import { IDEMPOTENCY_WINDOW_MS } from '../../../core/causality/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../../core/causality/tokens.ts'
 import { NONE_RETIRED } from '../../../core/causality/actor.ts'
 import { type Actor, compareDots, type Dot } from '../../../core/causality/dot.ts'
 import type { WriteNumber } from '../../../core/write-number.ts'

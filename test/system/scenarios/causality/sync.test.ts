@@ -13,6 +13,7 @@ import {
   version,
 } from '../../../core/causality/model-replica.ts'
 import * as variants from '../../../core/causality/variants.ts'
+import { keyedToken } from '../../../core/causality/keyed-token.ts'
 
 const A = 'aaaaaaaaaaaaaaaa'
 const B = 'bbbbbbbbbbbbbbbb'
@@ -34,7 +35,7 @@ describe('T19 a partial sync is valid only for the clock that requested it', () 
 })
 
 describe('T19 a record is sent if its context has new dots, even if its versions do not', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
+  const token = keyedToken('7777777777777777')
   const scenario = (rules: Rules): string[] => {
     const [r0, r1, r2] = primariesNamed(['r0', 'r1', 'r2'], rules)
     const first = version(A, 1, 'first', { token })

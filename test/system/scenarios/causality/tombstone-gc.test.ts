@@ -5,9 +5,9 @@ import { describe, expect, test } from 'vitest'
 import {
   TOKEN_TOMBSTONES_MAX,
   tokenTombstonesOf,
-  IDEMPOTENCY_WINDOW_MS,
   withoutDuplicateAttempts,
 } from '../../../../src/core/causality/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../../../src/core/causality/tokens.ts'
 import { DotSet } from '../../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../../src/core/causality/hybrid-clock.ts'
 import { mergeIntoRecord } from '../../../../src/core/causality/record.ts'
@@ -27,6 +27,7 @@ import {
   version,
 } from '../../../core/causality/model-replica.ts'
 import * as naive from '../../../core/causality/variants.ts'
+import { keyedToken } from '../../../core/causality/keyed-token.ts'
 
 const A = 'aaaaaaaaaaaaaaaa'
 const B = 'bbbbbbbbbbbbbbbb'
@@ -84,7 +85,7 @@ describe('T8 a tombstone is kept until the other primary replicas have it', () =
 })
 
 describe('T16 every attempt of an idempotent write has an ordinary dot', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
+  const token = keyedToken('7777777777777777')
   const HASH = 'ffffffffffffffff'
   // An attempt is written, deleted and purged, and then a hint of it arrives.
   const scenario = (attempt: Version, forget: boolean): string[] => {
@@ -123,7 +124,7 @@ describe('T16 every attempt of an idempotent write has an ordinary dot', () => {
 // A record's versions do not always account for every dot that it has seen, because a token tombstone or
 // last-writer-wins can drop a version without a successor.
 describe("T18 a record's context is stripped only when every primary replica's clock covers all of it", () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
+  const token = keyedToken('7777777777777777')
   const scenario = (rules: Rules): string[] => {
     const primaries = three(rules)
     const [r0, r1] = primaries
@@ -156,7 +157,7 @@ describe("T18 a record's context is stripped only when every primary replica's c
 })
 
 describe('T20 an expired attempt of an idempotent write leaves a token tombstone', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
+  const token = keyedToken('7777777777777777')
   const first = version(A, 1, 'once', { token, expiresAtMs: 1000 })
   const again = version(B, 1, 'once', { token, expiresAtMs: 9000 })
   const isExpired = (v: Version): boolean => v.expiresAtMs !== null && v.expiresAtMs < 2000
@@ -194,7 +195,7 @@ describe('T20 an expired attempt of an idempotent write leaves a token tombstone
 })
 
 describe('T21 after the idempotency window, the same Idempotency-Key is a new write', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
+  const token = keyedToken('7777777777777777')
   const monday = version(A, 1, 'monday', { token })
   const at = (ms: number, text: string): Version => version(B, 1, text, { token, timestamp: hybridFromMs(ms) })
   const scenario = (rules: Rules, again: Version, context = DotSet.empty()): string[] => {
@@ -223,7 +224,7 @@ describe('T21 after the idempotency window, the same Idempotency-Key is a new wr
 })
 
 test('a key that is written with many Idempotency-Keys keeps only the latest token tombstones, and replicas agree on which', () => {
-  const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
+  const token = keyedToken('7777777777777777')
   const primaries = three(RULES)
   const [r0, r1, r2] = primaries
   let context = DotSet.empty()
