@@ -126,7 +126,7 @@ export class ConditionalWrites {
       if (asking !== 'at-once') await turn.queue(asking.checkMs)
       const base = await readBase(deps, started, { options, token, turn }, this.#expiries)
       outcome = 'type' in base ? base : await this.#writeInTurn(write, base, inTurn)
-      return outcome.type === 'quorum-not-met' && turn.wasRefused && !turn.mayBeStored ? null : outcome
+      return outcome.type === 'quorum-not-met' && turn.mayTryAgain ? null : outcome
     } finally {
       inTurn.end()
       turn.end()

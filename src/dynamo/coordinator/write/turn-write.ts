@@ -20,8 +20,6 @@ export class TurnWrite implements DeliveryOrder {
   readonly #storing = new Set<string>()
   /** How many requests for further turns have no answer yet. */
   #taking = 0
-  /** The writes in the turn that no replica has refused. */
-  #unrefused = 0
   #hasPassed = false
   #isLate = false
   #isOver = false
@@ -34,7 +32,7 @@ export class TurnWrite implements DeliveryOrder {
 
   deliver(delivery: Delivery): void {
     const { member, isHint, request, send } = delivery
-    if (isHint ? this.#hasPassed : this.turn.storedAt.includes(member) && this.turn.counts(member)) send(request)
+    if (isHint ? this.#hasPassed : this.turn.isStoredBy(member)) send(request)
     else if (this.#hasPassed) send({ ...request, payload: this.#withTurn(request.payload, PASSED) })
     else if (this.#isOver) giveUp(delivery)
     else if (!isHint && this.turn.counts(member)) this.#sendInTurn(delivery)
@@ -61,7 +59,7 @@ export class TurnWrite implements DeliveryOrder {
   }
 
   #isExpected(member: string): boolean {
-    if (this.turn.storedAt.includes(member)) return this.turn.counts(member)
+    if (this.turn.isStoredBy(member)) return true
     return this.#storing.has(member) && !this.#deps.replicas.hedges.silent.has(member)
   }
 
@@ -81,14 +79,10 @@ export class TurnWrite implements DeliveryOrder {
   #sendInTurn({ member, request, send }: Delivery): void {
     const { turn } = this
     this.#storing.add(member)
-    this.#unrefused++
-    turn.mayBeStored = true
-    turn.sent = request.payload.keyState.versions[0]?.dot
+    turn.noteSent(request.payload.keyState.versions[0]?.dot)
     const done = (answer: WriteAnswer): void => {
       this.#storing.delete(member)
-      if (answer.type === 'written') turn.storedAt.push(member)
-      if (answer.type === 'refused' || answer.type === 'unreachable') turn.mayBeStored = --this.#unrefused > 0
-      if (answer.type === 'refused' && answer.reason === 'no-turn') turn.noteRefusedWrite()
+      turn.noteAnswer(member, answer)
       request.done(answer, member)
     }
     send({ payload: this.#withTurn(request.payload, turn.timestamp), deadlineAt: request.deadlineAt, done })

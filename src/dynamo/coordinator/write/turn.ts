@@ -25,7 +25,7 @@ import { type KeyPlan, planAgain } from '../plan.ts'
 import { type ReadResult, setUpRound, type SetUpRound } from '../read/quorum-read.ts'
 import type { ReadableReplicas } from '../read/read-round.ts'
 import { lastResorts, movedLast } from '../read/read-targets.ts'
-import type { Answered, ReadAnswer, ReplicaRead, RequestFailure } from '../replicas/replica-answers.ts'
+import type { Answered, ReadAnswer, ReplicaRead, RequestFailure, WriteAnswer } from '../replicas/replica-answers.ts'
 import type { Queued } from '../replicas/single-requests.ts'
 import type { BaseTurn } from './put-base.ts'
 import { latestKnown, type TimestampDeps } from './timestamps.ts'
@@ -65,12 +65,12 @@ export class Turn implements BaseTurn {
   readonly timestamp: HybridTime
   /** Whether a replica has refused this turn, so that another try may succeed. */
   #wasRefused = false
-  /** Whether a replica may hold the write. */
-  mayBeStored = false
+  /** How many replicas were sent the write in this turn, and may hold it. */
+  #possibleCopies = 0
   /** The dot of the write, once it has been sent. */
-  sent: Dot | undefined
+  #sent: Dot | undefined
   /** The replicas that have stored the write in this turn. */
-  readonly storedAt: string[] = []
+  readonly #storedAt: string[] = []
   readonly #deps: TurnDeps
   readonly #terms: TurnTerms
   readonly #startedAt: number
@@ -179,13 +179,31 @@ export class Turn implements BaseTurn {
 
   // ── the write ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Records that a replica has refused the write, because this turn does not hold the key there. */
-  noteRefusedWrite(): void {
-    this.#wasRefused = true
+  /** Call before the write with this dot is sent to a replica in this turn. */
+  noteSent(dot: Dot | undefined): void {
+    this.#possibleCopies++
+    this.#sent = dot
+  }
+
+  /** Call with the answer to each write that was sent in this turn. */
+  noteAnswer(member: string, answer: WriteAnswer): void {
+    if (answer.type === 'written') this.#storedAt.push(member)
+    if (answer.type === 'refused' || answer.type === 'unreachable') this.#possibleCopies--
+    if (answer.type === 'refused' && answer.reason === 'no-turn') this.#wasRefused = true
+  }
+
+  /** Whether the replica has stored the write in this turn, and counts. */
+  isStoredBy(member: string): boolean {
+    return this.#storedAt.includes(member) && this.counts(member)
+  }
+
+  /** Whether another writer was in the way and no replica can hold the write, so that it may take another turn. */
+  get mayTryAgain(): boolean {
+    return this.#wasRefused && this.#possibleCopies === 0
   }
 
   /** Makes this try fail. */
-  refuse(): void {
+  #refuse(): void {
     this.#wasRefused = true
     for (const reader of this.#readers) reader(NO_TURN)
     this.#readers = []
@@ -229,7 +247,7 @@ export class Turn implements BaseTurn {
     const neededMs = Math.min(2 * hedgeMs, ROUND_TRIPS_LEFT_MIN * this.#lastRequestMs)
     const hasTime = clock.monotonic() + neededMs <= this.#plan.deadlineAt
     if (!hasLapsed && hasTime && !this.#needsLaterTimestamp(read)) return true
-    this.refuse()
+    this.#refuse()
     return false
   }
 
@@ -268,7 +286,7 @@ export class Turn implements BaseTurn {
     if (keyState === null) return evictedUpTo <= latestKnown(read)
     if (keyState === read.keyState) return true
     // Repair may have brought the write itself. In `lww` only the context then shows a rival that it has displaced.
-    if (this.sent && keyState.seen.isSubsetWith(read.keyState.seen, this.sent)) return true
+    if (this.#sent && keyState.seen.isSubsetWith(read.keyState.seen, this.#sent)) return true
     return keyState.versions.every(({ dot, timestamp }) => read.keyState.seen.has(dot) || timestamp <= read.evictedUpTo)
   }
 
@@ -280,15 +298,13 @@ export class Turn implements BaseTurn {
   }
 
   get hasPassed(): boolean {
-    return (
-      this.storedAt.length > 0 && this.isMajority((member) => this.storedAt.includes(member) && this.counts(member))
-    )
+    return this.#storedAt.length > 0 && this.isMajority((member) => this.isStoredBy(member))
   }
 
   /** Gives up the turns that are left. If the write may be stored but has not passed, they must lapse instead. */
   end(): void {
-    const left = this.#requests.filter(({ member }) => !this.storedAt.includes(member))
-    if (left.length === 0 || (this.mayBeStored && !this.hasPassed)) return
+    const left = this.#requests.filter(({ member }) => !this.#storedAt.includes(member))
+    if (left.length === 0 || (this.#possibleCopies > 0 && !this.hasPassed)) return
     const { replicas } = this.#deps
     for (const request of left)
       whenAnswered(request, () => replicas.endTurn(request.member, this.#plan.name, this.timestamp))
@@ -331,7 +347,7 @@ export class Turn implements BaseTurn {
       if (answer.type === 'answered') {
         if (member !== this.#plan.self) this.#lastRequestMs = clock.monotonic() - askedAt
         if (answer.turnNotes) (this.#notes ??= []).push(answer.turnNotes)
-      } else if (answer.type === 'refused' && answer.reason === 'no-turn') this.refuse()
+      } else if (answer.type === 'refused' && answer.reason === 'no-turn') this.#refuse()
       for (const listener of request.listeners) listener(answer)
     })
     return request
