@@ -22,7 +22,7 @@ import { quorumCall } from '../replicas/quorum-call.ts'
 import { type ConditionalOptions, mustRuleOutEarlierAttempt, termsOf, tokenOf } from './conditional-terms.ts'
 import { Contenders } from './contenders.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
-import { writeAgain, type WrittenVersion } from './new-version.ts'
+import { type VersionTurn, writeAgain, type WrittenVersion } from './new-version.ts'
 import { type PutBase, readBase } from './put-base.ts'
 import type { StartedRequest, WriteAttempt } from './quorum-write.ts'
 import { Turn, type TurnDeps } from './turn.ts'
@@ -35,7 +35,7 @@ export interface ConditionalWrite<T extends Outcome> {
   readonly started: StartedRequest
   readonly options: ConditionalOptions
   /** Writes a new version, once the condition has held for `read`. There is no turn if the condition cannot be exact. */
-  write(base: PutBase, read: ReadResult, inTurn?: TurnWrite): Promise<T>
+  write(base: PutBase, read: ReadResult, inTurn?: VersionTurn): Promise<T>
   /** The outcome of a retry that has replicated an earlier attempt. */
   outcomeOfRetry(started: StartedRequest, written: WrittenVersion): Eventually<T>
 }

@@ -13,13 +13,11 @@
 // A late attempt cannot just take the end of its fence as its timestamp. In `lww` it would bring back a key that was
 // deleted after its retry, once the tombstone is purged.
 
-import { hybridFromMs, type HybridTime, msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
+import { hybridFromMs, type HybridTime } from '../../../core/causality/hybrid-clock.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
 import type { FencedToken } from '../../../core/causality/tokens.ts'
-import { emptyResult } from '../answers.ts'
-import type { Failure, RetryOptions } from '../operations.ts'
+import type { RetryOptions } from '../operations.ts'
 import type { KeyPlan } from '../plan.ts'
-import type { ReadingDeps } from '../read/quorum-read.ts'
 
 export function isFencedRetry({ fence }: RetryOptions): boolean {
   return fence !== undefined && fence.afterMs > 0
@@ -39,19 +37,4 @@ export function missesFence({ fence }: RetryOptions, arrivedAt: HybridTime): boo
 export function tokenOfFence({ settings }: KeyPlan, { fence, idempotencyKey }: RetryOptions): FencedToken | null {
   if (fence === undefined || idempotencyKey !== undefined || policyOf(settings).ordersByTimestamp) return null
   return { kind: 'fenced', id: fence.id }
-}
-
-/**
- * The refusal of an attempt. It has the node's time, from which the client places its next fence or times its retry.
- * `follows` is the timestamp that the attempt would have had to exceed.
- */
-export function outsideFence(
-  { clock, hybrid }: Pick<ReadingDeps, 'clock' | 'hybrid'>,
-  plan: KeyPlan,
-  outcome: 'not-applied' | 'unknown',
-  follows: HybridTime = 0,
-): Failure {
-  const now = hybrid.read(clock.now())
-  const isKeyAhead = follows > now
-  return { type: 'outside-fence', nowMs: msFromHybrid(now), isKeyAhead, outcome, ...emptyResult(plan, plan.w) }
 }

@@ -16,8 +16,6 @@ import { policyOf } from '../../../core/causality/merge-policy.ts'
 import type { PartitionId } from '../../../core/ring/partition.ts'
 import { answerContext, emptyResult, fits, isSmall, shown } from '../answers.ts'
 import { invariant } from '../../../errors.ts'
-import { cancelLapsed } from './cancellations.ts'
-import { outsideFence } from './fence.ts'
 import type { Failure, PutOptions } from '../operations.ts'
 import { defaultLifetimeMs, type KeyPlan } from '../plan.ts'
 import type { KnownKeyState } from '../read/read-primaries.ts'
@@ -28,13 +26,22 @@ import {
   isInFuture,
   isProvenLatest,
   latestKnown,
+  outsideFence,
   type PreparedContext,
   replicateIfInFuture,
   type TimestampDeps,
 } from './timestamps.ts'
-import type { TurnWrite } from './turn-write.ts'
+import type { DeliveryOrder } from './write-round.ts'
 import { withUnknownOutcome } from '../write-result.ts'
 import { type WriteAttempt, type StartedRequest, write, type QuorumWriteResult } from './quorum-write.ts'
+
+/** The turn of a conditional write, as far as its version needs it (`at-most-once/turn-write.ts`). */
+export interface VersionTurn extends DeliveryOrder {
+  /** The least timestamp that the version may have. */
+  readonly timestamp: HybridTime
+  /** Cancels the conditional writes in whose place this one has passed. Returns null if there are none. */
+  cancelOthers(plan: KeyPlan, passed: WriteAttempt, read: ReadResult): Promise<void> | null
+}
 
 /** A write before it has a dot and a timestamp. */
 export interface VersionDraft {
@@ -42,18 +49,18 @@ export interface VersionDraft {
   readonly content: Content | null
   /** The versions that the write supersedes. */
   readonly context: CausalContext
-  /** Identifies the attempts of one write. It comes from an idempotency key or a fence (`fence.ts`), or is null. */
+  /** Identifies the attempts of one write. It comes from an idempotency key or a fence, or is null. */
   readonly token: AttemptToken | null
   /** When the request arrived. This time orders the write, however long its preliminary read took. */
   readonly arrivedAt: HybridTime
-  /** The write is refused if it needs a greater timestamp than this (`fence.ts`). */
+  /** The write is refused if it needs a greater timestamp than this (`at-most-once/fence.ts`). */
   readonly timestampMax: HybridTime
   /** Null: the version never expires. */
   readonly lifetimeMs: number | null
   /** The read that preceded the write, if there was one. */
   readonly read: ReadResult | null
   /** Set for a conditional write. Its timestamp follows from its turn and its read alone, and it is never reissued. */
-  readonly inTurn?: TurnWrite | undefined
+  readonly inTurn?: VersionTurn | undefined
 }
 
 export interface WrittenVersion extends QuorumWriteResult {
@@ -120,9 +127,9 @@ function allocateAndWrite(
     const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven: mayLackVersion(read, skew) }
 
     // 3. Cancel the conditional writes in whose place this one has passed.
-    const lapsed = draft.inTurn?.turn.lapsedClaims
-    if (lapsed?.length && read && result.verdict.state === 'met')
-      return cancelLapsed(deps, effectivePlan, attempt, read, lapsed).then(() => written)
+    const isMet = result.verdict.state === 'met'
+    const cancelling = isMet && read ? draft.inTurn?.cancelOthers(effectivePlan, attempt, read) : null
+    if (cancelling) return cancelling.then(() => written)
 
     // 4. In `lww`, make sure that no earlier write has a greater timestamp.
     if (orderOfWrite(settings, written, read, skew) !== 'may-be-superseded') return written
@@ -181,7 +188,7 @@ function allocate(
 function timestampOf(deps: TimestampDeps, draft: VersionDraft, context: CausalContext): HybridTime {
   const { clock, clockBoundMs, hybrid } = deps
   const { arrivedAt, token, read, inTurn } = draft
-  if (inTurn && read) return Math.max(inTurn.turn.timestamp, timestampAfter(latestKnown(read)))
+  if (inTurn && read) return Math.max(inTurn.timestamp, timestampAfter(latestKnown(read)))
   const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token ? contextTimestampOf(token) : 0))
   return isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
 }

@@ -13,21 +13,27 @@
 import type { TokenTombstone } from '../../../core/causality/tokens.ts'
 import type { CausalContext } from '../../../core/causality/context-token.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
-import { hybridFromMs, type HybridTime, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
+import { hybridFromMs, type HybridTime, msFromHybrid, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
 import { compareByTimestamp, greatestTimestamp, type Version } from '../../../core/causality/version.ts'
 import { EMPTY_KEY_STATE, type KeyState, writeKeyState } from '../../../core/causality/key-state.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
 import { strictPrimariesNeeded } from '../../../core/quorum/guarantee.ts'
 import type { Written } from '../../replica/write-reply.ts'
-import type { HeldUpDeps } from './paused-writes.ts'
+import { emptyResult } from '../answers.ts'
+import type { Failure } from '../operations.ts'
 import type { KeyPlan } from '../plan.ts'
+import type { ReadingDeps } from '../read/quorum-read.ts'
 import { readCurrent } from '../read/read-before-write.ts'
 import type { Answered } from '../replicas/replica-answers.ts'
 import { type KnownKeyState, knownTo, readEach } from '../read/read-primaries.ts'
 import { isNotApplied, type WriteRoundResult } from '../write-result.ts'
 import { write, type WritingDeps } from './quorum-write.ts'
 
-export interface TimestampDeps extends HeldUpDeps, WritingDeps {}
+export interface TimestampDeps extends ReadingDeps, WritingDeps {
+  readonly clockBoundMs: number
+  /** Tells whether a pause of this process has ended after a monotonic time. */
+  readonly pauses: { endedSince(time: number): boolean }
+}
 
 const NOTHING_KNOWN: KnownKeyState = { keyState: EMPTY_KEY_STATE, evictedUpTo: 0 }
 
@@ -40,6 +46,21 @@ export function latestKnown({ keyState, evictedUpTo }: KnownKeyState): HybridTim
 export function isInFuture({ clock, hybrid, clockBoundMs }: TimestampDeps, timestamp: HybridTime): boolean {
   const wallMs = clock.now()
   return timestampAfter(timestamp) > hybridFromMs(wallMs + clockBoundMs) && timestamp > hybrid.read(wallMs)
+}
+
+/**
+ * The refusal of an attempt that can get no timestamp within its fence. It has the node's time, from which the client
+ * places its next fence or times its retry. `follows` is the timestamp that the attempt would have had to exceed.
+ */
+export function outsideFence(
+  { clock, hybrid }: TimestampDeps,
+  plan: KeyPlan,
+  outcome: 'not-applied' | 'unknown',
+  follows: HybridTime = 0,
+): Failure {
+  const now = hybrid.read(clock.now())
+  const isKeyAhead = follows > now
+  return { type: 'outside-fence', nowMs: msFromHybrid(now), isKeyAhead, outcome, ...emptyResult(plan, plan.w) }
 }
 
 export interface PreparedContext {

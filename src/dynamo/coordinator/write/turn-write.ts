@@ -5,13 +5,19 @@
 // Invariant: until the write has passed, every acknowledgement is from a replica that has stored it in its turn. W is at
 // least a majority, so a write that meets W has passed.
 
+import type { HybridTime } from '../../../core/causality/hybrid-clock.ts'
 import { PASSED } from '../../../support/protocol/turn-messages.ts'
+import type { KeyPlan } from '../plan.ts'
+import type { ReadResult } from '../read/quorum-read.ts'
 import { NOT_SENT, type OutgoingWrite, type WriteAnswer } from '../replicas/replica-answers.ts'
+import { cancelLapsed } from './cancellations.ts'
+import type { VersionTurn } from './new-version.ts'
+import type { WriteAttempt } from './quorum-write.ts'
 import type { TimestampDeps } from './timestamps.ts'
 import { NO_TURN, type Turn } from './turn.ts'
-import type { Delivery, DeliveryOrder } from './write-round.ts'
+import type { Delivery } from './write-round.ts'
 
-export class TurnWrite implements DeliveryOrder {
+export class TurnWrite implements VersionTurn {
   readonly turn: Turn
   readonly #deps: TimestampDeps
   /** The requests that wait until the write has passed. */
@@ -28,6 +34,10 @@ export class TurnWrite implements DeliveryOrder {
   constructor(deps: TimestampDeps, turn: Turn) {
     this.#deps = deps
     this.turn = turn
+  }
+
+  get timestamp(): HybridTime {
+    return this.turn.timestamp
   }
 
   deliver(delivery: Delivery): void {
@@ -50,6 +60,11 @@ export class TurnWrite implements DeliveryOrder {
       else this.#takeTurnAndSend(delivery)
     }
     if (this.#storing.size + this.#taking === 0) this.#takeWaiting().forEach(giveUp)
+  }
+
+  cancelOthers(plan: KeyPlan, passed: WriteAttempt, read: ReadResult): Promise<void> | null {
+    const lapsed = this.turn.lapsedClaims
+    return lapsed.length === 0 ? null : cancelLapsed(this.#deps, plan, passed, read, lapsed)
   }
 
   /** Call when the caller has its outcome. */

@@ -27,10 +27,12 @@ import type { ReadableReplicas } from '../read/read-round.ts'
 import { lastResorts, movedLast } from '../read/read-targets.ts'
 import type { Answered, ReadAnswer, ReplicaRead, RequestFailure, WriteAnswer } from '../replicas/replica-answers.ts'
 import type { Queued } from '../replicas/single-requests.ts'
+import type { Pauses } from './pauses.ts'
 import type { BaseTurn } from './put-base.ts'
 import { latestKnown, type TimestampDeps } from './timestamps.ts'
 
 export interface TurnDeps extends TimestampDeps {
+  readonly pauses: Pauses
   readonly featureLevels: FeatureSupport
 }
 
