@@ -3,7 +3,7 @@
 import * as fc from 'fast-check'
 import type { Arbitrary } from 'fast-check'
 import { type Lock, LOCK_ID_BYTES } from '../../src/extensions/atomic/model/lock.ts'
-import { WRITE_NUMBER_MAX, type WriteNumber } from '../../src/core/write-number.ts'
+import { WRITE_NUMBER_MAX, type WriteNumber } from '../../src/core/at-most-once/write-number.ts'
 import { ENDED_RUNS } from '../../src/support/protocol/history-messages.ts'
 import {
   AMOUNT,

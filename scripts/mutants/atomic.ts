@@ -124,7 +124,9 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     name: 'atomic-pause-goes-unnoticed',
     guarantee: 'G19',
     needs: heldUpWrite,
-    edits: [edit('dynamo/coordinator/write/pauses.ts', 'if (wasBusy) return', 'if (wasBusy || gapMs > 0) return')],
+    edits: [
+      edit('dynamo/coordinator/at-most-once/pauses.ts', 'if (wasBusy) return', 'if (wasBusy || gapMs > 0) return'),
+    ],
   },
   {
     name: 'atomic-retry-applies-again',

@@ -601,12 +601,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'retry-trusts-any-attempt',
     guarantee: 'G27',
-    edits: [edit('dynamo/coordinator/write/conditional-writes.ts', 'return isProven(answers)', 'return true')],
+    edits: [edit('dynamo/coordinator/at-most-once/conditional-writes.ts', 'return isProven(answers)', 'return true')],
   },
   {
     name: 'cancellation-ignores-what-was-replaced',
     guarantee: 'G1, G2',
-    edits: [edit('dynamo/coordinator/write/cancellations.ts', 'return dot !== null && seen.has(dot)', 'return true')],
+    edits: [
+      edit('dynamo/coordinator/at-most-once/cancellations.ts', 'return dot !== null && seen.has(dot)', 'return true'),
+    ],
   },
   {
     name: 'retry-forgets-its-first-attempt',
@@ -783,7 +785,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: heldUpWrite,
     edits: [
       edit(
-        'dynamo/coordinator/write/paused-writes.ts',
+        'dynamo/coordinator/at-most-once/paused-writes.ts',
         'if (later >= lengthMax ||',
         'if (later >= lengthMax) return false\nif (',
       ),

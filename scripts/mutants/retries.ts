@@ -3,7 +3,7 @@
 
 import { edit, type Edit, type Mutant } from './mutant.ts'
 
-const FENCE = 'dynamo/coordinator/write/fence.ts'
+const FENCE = 'dynamo/coordinator/at-most-once/fence.ts'
 const ATTEMPTS = 'clients/client/routing/attempts.ts'
 
 function mutant(name: string, guarantee: string, ...edits: readonly Edit[]): Mutant {

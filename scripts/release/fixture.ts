@@ -10,7 +10,7 @@
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { numberedKeyOf } from '../../src/dynamo/coordinator/write/idempotency.ts'
+import { numberedKeyOf } from '../../src/dynamo/coordinator/at-most-once/idempotency.ts'
 import { narrowedContexts } from '../../src/support/narrowed-context.ts'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../harness/cluster.ts'
 import { type Answer, type CallOptions, jsonBody, kvPath } from '../harness/http-client.ts'

@@ -5,7 +5,7 @@
 // numbered writes of a client. Level 6 adds combined writes, and keys that were deleted by prefix.
 
 import { gzipSync } from 'node:zlib'
-import { numberedKeyOf } from '../../src/dynamo/coordinator/write/idempotency.ts'
+import { numberedKeyOf } from '../../src/dynamo/coordinator/at-most-once/idempotency.ts'
 import { RawClient } from '../harness/raw-redis-client.ts'
 import { type Answer, type CallOptions, kvPath } from '../harness/http-client.ts'
 import type { NodeProcess } from '../harness/node-process.ts'

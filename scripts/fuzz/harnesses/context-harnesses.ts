@@ -10,7 +10,7 @@ import {
   type Sealer,
   uniteContexts,
 } from '../../../src/core/causality/context-token.ts'
-import { decodeTokenTombstones } from '../../../src/core/causality/token-tombstone-bytes.ts'
+import { decodeTokenTombstones } from '../../../src/core/at-most-once/token-tombstone-bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { ListingCursors } from '../../../src/dynamo/coordinator/listing/listing-cursor.ts'
 import type { ListPosition } from '../../../src/support/protocol/listing-messages.ts'

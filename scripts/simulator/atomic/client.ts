@@ -2,7 +2,7 @@
 // and records each with its answer for the linearizability checker.
 
 import { hash64, hexOf } from '../../../src/core/hash64.ts'
-import { numberedKeyOf } from '../../../src/dynamo/coordinator/write/idempotency.ts'
+import { numberedKeyOf } from '../../../src/dynamo/coordinator/at-most-once/idempotency.ts'
 import type {
   Operations,
   DeleteOutcome,

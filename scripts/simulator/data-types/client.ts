@@ -11,7 +11,7 @@ import type {
   Receipt,
   UpdateOptions,
 } from '../../../src/dynamo/coordinator/operations.ts'
-import { numberedKeyOf } from '../../../src/dynamo/coordinator/write/idempotency.ts'
+import { numberedKeyOf } from '../../../src/dynamo/coordinator/at-most-once/idempotency.ts'
 import { hashOfFields, hexOf } from '../../../src/core/hash64.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
 import { expirySlackMs } from '../../../src/simulator/checkers/causality/expiry.ts'

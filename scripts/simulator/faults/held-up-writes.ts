@@ -6,7 +6,7 @@
 
 import type { Operations, GetOutcome, KeyOptions, RetryOptions } from '../../../src/dynamo/coordinator/operations.ts'
 import { RESULTS_MAX } from '../../../src/extensions/atomic/model/result-window.ts'
-import { TOKEN_TOMBSTONES_MAX } from '../../../src/core/causality/attempts.ts'
+import { TOKEN_TOMBSTONES_MAX } from '../../../src/core/at-most-once/attempts.ts'
 import { UPDATES_REMEMBERED } from '../../../src/extensions/data-types/model/collection.ts'
 import { INCREMENTS_REMEMBERED } from '../../../src/extensions/data-types/model/tally.ts'
 import type { ConflictMode } from '../../../src/core/causality/merge-policy.ts'

@@ -4,9 +4,9 @@
 import { ByteReader, ByteWriter, tryDecode } from '../bytes.ts'
 import { DotSet } from './dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from './hybrid-clock.ts'
-import { latestTombstones, tombstonesSince, uniteTokenTombstones } from './attempts.ts'
-import { IDEMPOTENCY_WINDOW_MS, type TokenTombstone } from './tokens.ts'
-import { decodeTokenTombstones, encodeTokenTombstones } from './token-tombstone-bytes.ts'
+import { latestTombstones, tombstonesSince, uniteTokenTombstones } from '../at-most-once/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS, type TokenTombstone } from '../at-most-once/tokens.ts'
+import { decodeTokenTombstones, encodeTokenTombstones } from '../at-most-once/token-tombstone-bytes.ts'
 
 export interface CausalContext {
   /** Every dot of this key that the client has seen. */

@@ -1,8 +1,8 @@
 // Finds a key's expired versions, and frees their values, in buckets of every mode but `atomic`.
 
 import type { ValueFormats } from '../value-formats.ts'
-import { writesOf } from './attempts.ts'
-import { IDEMPOTENCY_WINDOW_MS } from './tokens.ts'
+import { writesOf } from '../at-most-once/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../at-most-once/tokens.ts'
 import { expiryMarkerOf, isExpiryMarker } from './expiry-marker.ts'
 import type { ConflictMode } from './merge-policy.ts'
 import { valueLengthOf } from './value-ref.ts'

@@ -3,7 +3,7 @@
 
 import { hash64, hexOf } from '../hash64.ts'
 import { WordHash } from '../word-hash.ts'
-import { sameTokenTombstones } from './attempts.ts'
+import { sameTokenTombstones } from '../at-most-once/attempts.ts'
 import { formatDot, sameDot } from './dot.ts'
 import { type HybridTime, timestampAfter } from './hybrid-clock.ts'
 import { type Version, originOf } from './version.ts'

@@ -11,9 +11,9 @@
 // that union.
 
 import { ByteReader, ByteWriter, MalformedBytes, type Split } from '../bytes.ts'
-import { tokenTombstonesOf, isObsoleteAttempt, uniteTokenTombstones } from './attempts.ts'
-import type { TokenTombstone } from './tokens.ts'
-import { decodeTokenTombstones, encodeTokenTombstones } from './token-tombstone-bytes.ts'
+import { tokenTombstonesOf, isObsoleteAttempt, uniteTokenTombstones } from '../at-most-once/attempts.ts'
+import type { TokenTombstone } from '../at-most-once/tokens.ts'
+import { decodeTokenTombstones, encodeTokenTombstones } from '../at-most-once/token-tombstone-bytes.ts'
 import { compareDots, type Actor, sameDot } from './dot.ts'
 import { DotSet } from './dot-set.ts'
 import { MERGE_POLICIES, type MergePolicy } from './merge-policy.ts'

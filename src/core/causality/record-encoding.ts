@@ -10,9 +10,9 @@ import { Span } from './span.ts'
 import { decodeDot, decodeSteady, encodeSteady, HAS_REFS, isSteady, looksSteady, STEADY } from './steady-record.ts'
 import { isReferenced } from './value-ref.ts'
 import type { Version } from './version.ts'
-import { decodeTokenTombstones, encodeTokenTombstones } from './token-tombstone-bytes.ts'
+import { decodeTokenTombstones, encodeTokenTombstones } from '../at-most-once/token-tombstone-bytes.ts'
 import { decodeVersions, encodeVersions } from './key-state.ts'
-import { NO_TOKEN_TOMBSTONES } from './attempts.ts'
+import { NO_TOKEN_TOMBSTONES } from '../at-most-once/attempts.ts'
 import { type KeyRecord, NO_DOTS } from './record.ts'
 
 const SPAN = 1

@@ -4,7 +4,7 @@
 import { DotSet } from './dot-set.ts'
 import { hybridFromMs } from './hybrid-clock.ts'
 import type { Version } from './version.ts'
-import { tokenTombstonesOf, tombstonesSince, uniteTokenTombstones, writesOf } from './attempts.ts'
+import { tokenTombstonesOf, tombstonesSince, uniteTokenTombstones, writesOf } from '../at-most-once/attempts.ts'
 import { contextOf, isEmptyRecord, type KeyRecord, NO_DOTS, spanOf } from './record.ts'
 
 const NO_VERSIONS: readonly Version[] = []

@@ -35,8 +35,8 @@ import {
   tokenTombstonesOf,
   sameTokenTombstones,
   uniteTokenTombstones,
-} from './attempts.ts'
-import type { TokenTombstone } from './tokens.ts'
+} from '../at-most-once/attempts.ts'
+import type { TokenTombstone } from '../at-most-once/tokens.ts'
 import { type Conflict, holds, mergeVersions, type KeyState, type Knowledge } from './key-state.ts'
 
 export interface KeyRecord {
@@ -46,7 +46,7 @@ export interface KeyRecord {
   readonly past: DotSet
   /** The highest counter of each actor in the key's history. Null if the record is stripped; see `spanOf`. */
   readonly span: Span | null
-  /** What remains of the key's removed idempotent writes (`attempts.ts`). */
+  /** What remains of the key's removed idempotent writes (`core/at-most-once/attempts.ts`). */
   readonly tokenTombstones: readonly TokenTombstone[]
 }
 

@@ -3,7 +3,7 @@
 
 import { compareDots, type Dot } from './dot.ts'
 import type { HybridTime } from './hybrid-clock.ts'
-import type { AttemptToken } from './tokens.ts'
+import type { AttemptToken } from '../at-most-once/tokens.ts'
 
 export interface Content {
   readonly contentType: string

@@ -12,8 +12,8 @@ import {
   EMPTY_CONTEXT,
   tombstonesToCarry,
 } from '../../core/causality/context-token.ts'
-import { tokenTombstonesOf, liveOf, uniteTokenTombstones, writesOf } from '../../core/causality/attempts.ts'
-import type { TokenTombstone } from '../../core/causality/tokens.ts'
+import { tokenTombstonesOf, liveOf, uniteTokenTombstones, writesOf } from '../../core/at-most-once/attempts.ts'
+import type { TokenTombstone } from '../../core/at-most-once/tokens.ts'
 import { formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'

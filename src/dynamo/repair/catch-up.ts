@@ -18,7 +18,7 @@ export interface CatchUpDeps {
   readonly clock: Pick<Clock, 'monotonic'>
   readonly clusterView: () => ClusterView | null
   readonly peers: Pick<Peers, 'reachable' | 'onChange'>
-  /** See `coordinator/write/pauses.ts`. */
+  /** See `coordinator/at-most-once/pauses.ts`. */
   readonly pauses: { pausedMs(arrivedAt: number): number; endedSince(time: number): boolean }
   readonly failureTimeoutMs: number
   /** How long links may take to come back after a pause. */

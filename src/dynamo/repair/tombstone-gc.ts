@@ -13,7 +13,7 @@
 //
 // In a bucket with a change feed, an expired version is not purged. It waits for the tombstone that the feed reports.
 
-import { IDEMPOTENCY_WINDOW_MS } from '../../core/causality/tokens.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../core/at-most-once/tokens.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'

@@ -1,7 +1,7 @@
 // What a replica lists of one record: the key, a digest of its versions, and whether it has a live value.
 
 import { Split } from '../../core/bytes.ts'
-import { liveOf, NO_TOKEN_TOMBSTONES } from '../../core/causality/attempts.ts'
+import { liveOf, NO_TOKEN_TOMBSTONES } from '../../core/at-most-once/attempts.ts'
 import type { KeyRecord } from '../../core/causality/record.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { peekDot, peekExpiry } from '../../core/causality/record-peeking.ts'

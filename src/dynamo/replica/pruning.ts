@@ -2,7 +2,7 @@
 // strips causal metadata that all primary replicas have seen. The rules are in `core/causality`; this pure function
 // applies them and works out when the record needs another visit.
 
-import { windowStartOf, withoutDuplicateAttempts } from '../../core/causality/attempts.ts'
+import { windowStartOf, withoutDuplicateAttempts } from '../../core/at-most-once/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { writtenExpiryOf } from '../../core/causality/expiry-marker.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'

@@ -4,8 +4,8 @@
 // Invariant: a record and its partition clock change in a single WAL entry, and the Merkle tree changes with them.
 
 import { Split } from '../../core/bytes.ts'
-import { windowStartOf } from '../../core/causality/attempts.ts'
-import { BRIEF_WINDOW_MS, IDEMPOTENCY_WINDOW_MS, type TokenTombstone } from '../../core/causality/tokens.ts'
+import { windowStartOf } from '../../core/at-most-once/attempts.ts'
+import { BRIEF_WINDOW_MS, IDEMPOTENCY_WINDOW_MS, type TokenTombstone } from '../../core/at-most-once/tokens.ts'
 import type { Dot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { hybridFromMs, msFromHybrid } from '../../core/causality/hybrid-clock.ts'

@@ -3,7 +3,7 @@
 //
 // Invariant: unless `mayHaveForgotten` says so, the memory has every attempt that was noted in the time in question.
 
-import { BRIEF_WINDOW_MS } from '../../core/causality/tokens.ts'
+import { BRIEF_WINDOW_MS } from '../../core/at-most-once/tokens.ts'
 import type { Dot } from '../../core/causality/dot.ts'
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import type { Version } from '../../core/causality/version.ts'

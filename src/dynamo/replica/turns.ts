@@ -2,12 +2,12 @@
 //
 // A conditional write takes the turn with its read, and ends it with its write. A replica stores that write only if the
 // writer still has the turn. So no other conditional write comes between the two at this replica. A write that has done
-// so at a majority has *passed* (`coordinator/write/turn.ts`). Plain reads and writes ignore turns.
+// so at a majority has *passed* (`coordinator/at-most-once/turn.ts`). Plain reads and writes ignore turns.
 //
 // Turns are kept only in memory. One *lapses* when the link to its writer closes, or when it is overdue and another
 // writer wants it. That is safe, because the writer then has no turn here. It may still have stored its write elsewhere,
 // though, and that write must lose. So the next turns of the key need a greater timestamp, which settles it in an `lww`
-// bucket. In a `siblings` bucket, their writers are told of the lapse (`coordinator/write/cancellations.ts`).
+// bucket. In a `siblings` bucket, their writers are told of the lapse (`coordinator/at-most-once/cancellations.ts`).
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { hybridFromMs, type HybridTime } from '../../core/causality/hybrid-clock.ts'

@@ -3,7 +3,7 @@
 //
 // Invariant: a write that the replica has already seen is never refused.
 
-import { hasLastingToken, haveOtherBodies, isSameKey, liveOf, tokenUseOf } from '../../core/causality/attempts.ts'
+import { hasLastingToken, haveOtherBodies, isSameKey, liveOf, tokenUseOf } from '../../core/at-most-once/attempts.ts'
 import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
 import { isLeaseWrite } from '../../core/causality/lease-write.ts'
 import {

@@ -7,7 +7,7 @@ import {
   liveOf,
   sameTokenTombstones,
   uniteTokenTombstones,
-} from '../../core/causality/attempts.ts'
+} from '../../core/at-most-once/attempts.ts'
 import { type Dot, sameDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { contextOf, type KeyRecord, type Merged } from '../../core/causality/record.ts'

@@ -20,7 +20,7 @@ import { type Dot, formatDot, parseDot } from '../../core/causality/dot.ts'
 import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
-import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/write/idempotency.ts'
+import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/at-most-once/idempotency.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { CommandToken } from './model/result-window.ts'
 

@@ -1,6 +1,6 @@
 // What a transaction computes once it has its keys: the client's operations, in order, or a front end's program.
 
-import { idempotencyTokenOf } from '../../dynamo/coordinator/write/idempotency.ts'
+import { idempotencyTokenOf } from '../../dynamo/coordinator/at-most-once/idempotency.ts'
 import { commandTokenOf, type Diagnostics, outcomeOf, stepOf } from './key-operations.ts'
 import {
   type KeyOperation,

@@ -1,14 +1,14 @@
 // The operations on counters, sets and maps, as pure steps from one state to the next. `key-writer.ts` runs them.
 
-import type { Window } from '../../dynamo/coordinator/write/paused-writes.ts'
-import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/write/idempotency.ts'
+import type { Window } from '../../dynamo/coordinator/at-most-once/paused-writes.ts'
+import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/at-most-once/idempotency.ts'
 import type { DeleteOptions, IncrementOptions, UpdateOptions } from '../../dynamo/coordinator/operations.ts'
 import { isInt64 } from '../key-commands/model/steps.ts'
 import type { Actor } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { NO_META } from '../../core/causality/version.ts'
-import type { IdempotencyToken } from '../../core/causality/tokens.ts'
+import type { IdempotencyToken } from '../../core/at-most-once/tokens.ts'
 import { COMBINED_UPDATE_BYTES_MAX } from '../../core/combined-writes.ts'
 import {
   type Carrier,

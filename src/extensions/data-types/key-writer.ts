@@ -21,7 +21,7 @@ import {
   mayRepeat,
   type Reread,
   reread,
-} from '../../dynamo/coordinator/write/paused-writes.ts'
+} from '../../dynamo/coordinator/at-most-once/paused-writes.ts'
 import type { KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
 import type { Failure, KeyOptions, PutOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import { baseReadPlan, defaultLifetimeMs, type KeyPlan, planAgain } from '../../dynamo/coordinator/plan.ts'

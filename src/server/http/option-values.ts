@@ -4,7 +4,7 @@
 import { type TSchema, Type } from 'typebox'
 import { dateTimeMsOf } from '../../support/date-time.ts'
 import { durationMsOf } from '../../support/duration.ts'
-import { FENCE_TEXT } from '../../core/fence.ts'
+import { FENCE_TEXT } from '../../core/at-most-once/fence.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 
 export interface OptionType<T> {

@@ -2,7 +2,7 @@
 // whether the node is serving. `lifecycle.ts` implements it and builds the layers, so they cannot import that file.
 
 import type { ClockWatch } from '../../dynamo/cluster/clocks/clock-watch.ts'
-import type { Pauses } from '../../dynamo/coordinator/write/pauses.ts'
+import type { Pauses } from '../../dynamo/coordinator/at-most-once/pauses.ts'
 import type { HybridClock } from '../../core/causality/hybrid-clock.ts'
 import type { CallerMeter } from '../../support/telemetry/callers.ts'
 import type { QuorateError } from '../../errors.ts'

@@ -1,7 +1,7 @@
 // Answers the Dynamo store's questions about values (`core/value-formats.ts`) from the formats of the extensions.
 
 import { tryDecode } from '../../core/bytes.ts'
-import { liveOf } from '../../core/causality/attempts.ts'
+import { liveOf } from '../../core/at-most-once/attempts.ts'
 import { sameDot } from '../../core/causality/dot.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'

@@ -114,7 +114,7 @@ export interface DeleteRequest
   extends
     KeyRequest,
     HandedDown<DeleteOptions, 'precondition' | 'idempotencyKey' | 'retryAgeMs' | 'combines' | 'hedgeGeneration'> {
-  /** The text of a fence (`core/fence.ts`). */
+  /** The text of a fence (`core/at-most-once/fence.ts`). */
   readonly fence?: string | undefined
   /** From a lease read. It makes a PUT a lease write, and a DELETE a negative entry. */
   readonly leaseToken?: string | undefined

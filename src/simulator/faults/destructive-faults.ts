@@ -2,7 +2,7 @@
 // old backup. Every loss is recorded in `losses.ts`, which limits how many can happen at a time. Corruption that a node
 // fails to detect is a G13 violation.
 
-import { sameTokenTombstones } from '../../core/causality/attempts.ts'
+import { sameTokenTombstones } from '../../core/at-most-once/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import type { KeyRecord } from '../../core/causality/record.ts'
 import { refOf } from '../../core/causality/value-ref.ts'

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { failureOf } from '../../../src/clients/client/operations.ts'
 import { FencedWrite, Fences, fenceText } from '../../../src/clients/client/routing/fences.ts'
 import { learn } from '../../../src/clients/client/routing/write-guard.ts'
-import { FENCE_TEXT, parseFence } from '../../../src/core/fence.ts'
+import { FENCE_TEXT, parseFence } from '../../../src/core/at-most-once/fence.ts'
 
 const ID = '0123456789abcdef'
 const NODE_MS = 1_800_000_000_000

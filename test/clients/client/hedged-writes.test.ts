@@ -5,7 +5,7 @@ import { type Bucket, connect } from '../../../src/clients/client/index.ts'
 import { Affinity } from '../../../src/clients/client/routing/affinity.ts'
 import { Backlog } from '../../../src/clients/client/routing/backlog.ts'
 import { clock } from '../../../src/clients/client/time.ts'
-import { type Fence, parseFence } from '../../../src/core/fence.ts'
+import { type Fence, parseFence } from '../../../src/core/at-most-once/fence.ts'
 import { type Answer, problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
 
 vi.setConfig({ testTimeout: 120_000 })

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { usersKeyOf, WriteNumbers } from '../../../src/clients/client/session/write-numbers.ts'
-import { numberedKeyOf, writeNumberIn } from '../../../src/dynamo/coordinator/write/idempotency.ts'
+import { numberedKeyOf, writeNumberIn } from '../../../src/dynamo/coordinator/at-most-once/idempotency.ts'
 import { checkIdempotencyKey } from '../../../src/server/service/checks.ts'
 
 test('the floor of a key is its oldest open write, and a slow write holds back no other key', () => {

@@ -1,7 +1,7 @@
 // fast-check generators for dots, dot sets, versions, and key states that a real history could produce.
 
 import * as fc from 'fast-check'
-import { tokenTombstonesOf, uniteTokenTombstones } from '../../../src/core/causality/attempts.ts'
+import { tokenTombstonesOf, uniteTokenTombstones } from '../../../src/core/at-most-once/attempts.ts'
 import {
   type AttemptToken,
   IDEMPOTENCY_WINDOW_MS,
@@ -9,7 +9,7 @@ import {
   provisionalTokenOf,
   type TokenTombstone,
   tokenTombstoneOf,
-} from '../../../src/core/causality/tokens.ts'
+} from '../../../src/core/at-most-once/tokens.ts'
 import { compareDots, type Dot, formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'

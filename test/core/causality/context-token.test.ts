@@ -15,7 +15,7 @@ import {
   tombstonesToCarry,
   uniteContexts,
 } from '../../../src/core/causality/context-token.ts'
-import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/causality/tokens.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/at-most-once/tokens.ts'
 import { formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'

@@ -3,7 +3,7 @@
 
 import { expect, it } from 'vitest'
 import { ByteWriter } from '../../../src/core/bytes.ts'
-import { liveOf } from '../../../src/core/causality/attempts.ts'
+import { liveOf } from '../../../src/core/at-most-once/attempts.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { Version } from '../../../src/core/causality/version.ts'
 import { decodeKeyState, mergeKeyStates, type KeyState } from '../../../src/core/causality/key-state.ts'

@@ -7,8 +7,8 @@ import {
   isObsoleteAttempt,
   tokenTombstonesOf,
   withoutDuplicateAttempts,
-} from '../../../src/core/causality/attempts.ts'
-import { contextTimestampOf, lastingTokenOf, provisionalTokenOf } from '../../../src/core/causality/tokens.ts'
+} from '../../../src/core/at-most-once/attempts.ts'
+import { contextTimestampOf, lastingTokenOf, provisionalTokenOf } from '../../../src/core/at-most-once/tokens.ts'
 import { formatDot, sameDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import {
@@ -35,7 +35,7 @@ import {
 import { compareByTimestamp, originOf } from '../../../src/core/causality/version.ts'
 import { anyDots, histories, ACTORS, keyStatesOfHistory, type Written } from './arbitraries.ts'
 import { runDetailsOf } from '../../run-details.ts'
-import { keyedToken } from './keyed-token.ts'
+import { keyedToken } from '../at-most-once/keyed-token.ts'
 
 const reported = (keyState: KeyState): unknown => ({
   versions: keyState.versions.map((v) => `${formatDot(v.dot)}@${v.timestamp}`),

@@ -2,7 +2,7 @@
 // `src/core/causality` to a clock and some records, with minimal versions of bootstrapping, anti-entropy and tombstone
 // GC. Every rule that a scenario breaks is a replaceable function.
 
-import { tokenTombstonesOf } from '../../../src/core/causality/attempts.ts'
+import { tokenTombstonesOf } from '../../../src/core/at-most-once/attempts.ts'
 import { type Dot, sameDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import * as rules from '../../../src/core/causality/record.ts'

@@ -8,7 +8,7 @@ import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { peekDot, peekExpiry } from '../../../src/core/causality/record-peeking.ts'
 import { listedKeyOf, listedKeyOfEntry } from '../../../src/dynamo/replica/listed-key.ts'
 import { VALUE_FORMATS } from '../../../src/server/node/value-formats.ts'
-import { keyedToken } from './keyed-token.ts'
+import { keyedToken } from '../at-most-once/keyed-token.ts'
 
 const TOKEN = keyedToken('7777777777777777', 5)
 const anyVersion = fc.record({

@@ -3,7 +3,7 @@
 import { expect, test, vi } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { ClusterView } from '../../../src/core/membership/cluster-view.ts'
-import type { AttemptToken } from '../../../src/core/causality/tokens.ts'
+import type { AttemptToken } from '../../../src/core/at-most-once/tokens.ts'
 import { LEAVES } from '../../../src/core/merkle/merkle-tree.ts'
 import { keyHash, leafOfHash } from '../../../src/core/ring/key-hash.ts'
 import type { KeyName } from '../../../src/core/ring/partition.ts'
@@ -11,7 +11,7 @@ import type { SyncReply } from '../../../src/support/protocol/repair-messages.ts
 import { putOver } from '../../core/causality/model-replica.ts'
 import { A, B, keyIn, PARTITIONS, version, write } from '../replica/memory-primary.ts'
 import { syncingPrimaries } from './syncing-primaries.ts'
-import { keyedToken } from '../../core/causality/keyed-token.ts'
+import { keyedToken } from '../../core/at-most-once/keyed-token.ts'
 
 const NAMES = ['x', 'y', 'z']
 

@@ -1,7 +1,7 @@
 // Tombstone GC scans only the leaves that may be due. It must miss nothing, and scan nothing else.
 import * as fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
-import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/causality/tokens.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/at-most-once/tokens.ts'
 import { lastActorOf } from '../../../src/core/causality/actor.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { decodeRecord } from '../../../src/core/causality/record-encoding.ts'
@@ -20,7 +20,7 @@ import {
   version,
   write,
 } from '../replica/memory-primary.ts'
-import { keyedToken } from '../../core/causality/keyed-token.ts'
+import { keyedToken } from '../../core/at-most-once/keyed-token.ts'
 
 const PEERS = ['y', 'z'] as const
 const NEVER = new AbortController().signal

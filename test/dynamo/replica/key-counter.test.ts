@@ -1,7 +1,7 @@
 // When two replicas' counts of a partition are equal.
 
 import { expect, test } from 'vitest'
-import { provisionalTokenOf } from '../../../src/core/causality/tokens.ts'
+import { provisionalTokenOf } from '../../../src/core/at-most-once/tokens.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { KeyRecord } from '../../../src/core/causality/record.ts'
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'

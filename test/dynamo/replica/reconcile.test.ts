@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { A, B, keyIn, memoryPrimaries, NOW_MS, version, write } from './memory-primary.ts'
-import { keyedToken } from '../../core/causality/keyed-token.ts'
+import { keyedToken } from '../../core/at-most-once/keyed-token.ts'
 
 const d0 = { actor: A, counter: 1 }
 const d1 = { actor: B, counter: 1 }

@@ -1,7 +1,7 @@
 // The limits on which a replica refuses a client's write.
 
 import { describe, expect, test } from 'vitest'
-import { tokenTombstonesOf } from '../../../src/core/causality/attempts.ts'
+import { tokenTombstonesOf } from '../../../src/core/at-most-once/attempts.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { Dot } from '../../../src/core/causality/dot.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
@@ -11,7 +11,7 @@ import { type KeyState, writeKeyState } from '../../../src/core/causality/key-st
 import type { RefusalReason } from '../../../src/support/protocol/messages.ts'
 import { reasonToRefuse } from '../../../src/dynamo/replica/write-limits.ts'
 import { A, B, NOW_MS, version } from './memory-primary.ts'
-import { keyedToken } from '../../core/causality/keyed-token.ts'
+import { keyedToken } from '../../core/at-most-once/keyed-token.ts'
 
 const LIMITS = { siblingsMax: 10, siblingBytesMax: 1 << 20, clockBoundMs: 500 }
 const TIME = { wallMs: NOW_MS, time: hybridFromMs(NOW_MS) }

@@ -5,7 +5,7 @@
 // In these tests, a title that starts with a guarantee, such as "G1:", describes a violation that the checker must
 // report.
 
-import type { TokenTombstone } from '../../../src/core/causality/tokens.ts'
+import type { TokenTombstone } from '../../../src/core/at-most-once/tokens.ts'
 import type { Dot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { Content, Version } from '../../../src/core/causality/version.ts'

@@ -1,6 +1,6 @@
 // The client's side of a fenced write. A fence is an interval on the nodes' clocks, within which an attempt gets its
 // timestamp. The fence of a retry begins where that of the attempt before it ends, so an attempt that turns up late cannot
-// undo what followed its retry. `dynamo/coordinator/write/fence.ts` has the nodes' side.
+// undo what followed its retry. `dynamo/coordinator/at-most-once/fence.ts` has the nodes' side.
 //
 // The nodes enforce that order. This file only decides how long a write may have to wait: a fence that ends soon allows
 // an early retry, but a node refuses an attempt that reaches it after the end.
@@ -23,7 +23,7 @@ const REFUSALS_MAX = 3
 const LONG_AGO_MS = 1
 const NEVER_MS = 999_999_999_999_999
 
-/** As in `core/fence.ts`. */
+/** As in `core/at-most-once/fence.ts`. */
 export interface Fence {
   readonly afterMs: number
   readonly untilMs: number

@@ -7,7 +7,7 @@
 // remember that far back, or in another generation.
 //
 // In the other modes, a conditional write or an increment has only its idempotency key. That is enough once its node has
-// been paused for a second, because the node must then rule out a retry (`dynamo/coordinator/write/paused-writes.ts`).
+// been paused for a second, because the node must then rule out a retry (`dynamo/coordinator/at-most-once/paused-writes.ts`).
 // These attempts name the generation too. A request about a lease needs nothing, because a late one costs at most a
 // second computation.
 //

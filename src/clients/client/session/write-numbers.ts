@@ -4,7 +4,7 @@
 //
 //   ~quorate.<client: 16 hex digits>.<number>.<floor>.<CRC-32 of all that comes before>     numbers in base 36
 //
-// The nodes' parser is in `dynamo/coordinator/write/idempotency.ts`, and a test checks that the two agree.
+// The nodes' parser is in `dynamo/coordinator/at-most-once/idempotency.ts`, and a test checks that the two agree.
 
 import { randomBytes } from 'node:crypto'
 import { crc32 } from 'node:zlib'

@@ -32,7 +32,7 @@ import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './round-after-fast-read.ts'
 import type { Answered, Expectation, ReadAnswer, ReplicaRead } from '../replicas/replica-answers.ts'
 
-/** Sends the requests of a read that takes the key's turn (`write/turn.ts`). */
+/** Sends the requests of a read that takes the key's turn (`at-most-once/turn.ts`). */
 export interface TurnReader {
   readOwnCopy(): LocalRead | 'needs-full-read'
   /** See `Replicas.queueRead`. */

@@ -8,7 +8,7 @@
 // Invariants: a result marked strict is held by at least the bucket's W primaries, and by at least N − R + 1. Every
 // result is a merge of whole key states.
 
-import { liveOf } from '../../../core/causality/attempts.ts'
+import { liveOf } from '../../../core/at-most-once/attempts.ts'
 import type { Dot } from '../../../core/causality/dot.ts'
 import type { DotSet } from '../../../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../../../core/causality/hybrid-clock.ts'

@@ -2,7 +2,7 @@
 //
 // Invariant: a returned context never covers a live version that the client was not shown.
 
-import { answersRetries } from '../../../core/causality/tokens.ts'
+import { answersRetries } from '../../../core/at-most-once/tokens.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
 import { sameDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'

@@ -1,7 +1,7 @@
 // The decisions of a DELETE, which `KeyCoordinator.delete` carries out. A DELETE always reads the key first, to report
 // how many values it removes, and to write no tombstone for a key that has nothing to delete.
 
-import { areDuplicateAttempts, isObsoleteAttempt, isTouchOfAttempt } from '../../../core/causality/attempts.ts'
+import { areDuplicateAttempts, isObsoleteAttempt, isTouchOfAttempt } from '../../../core/at-most-once/attempts.ts'
 import type { CausalContext } from '../../../core/causality/context-token.ts'
 import type { KeyState } from '../../../core/causality/key-state.ts'
 import { isLive, originOf, type Version } from '../../../core/causality/version.ts'

@@ -8,7 +8,7 @@
 //
 // This is the last step of a read. Its tombstone is sent by `write/quorum-write.ts`, like any write.
 
-import { liveOf, tokenTombstonesOf, uniteTokenTombstones } from '../../../core/causality/attempts.ts'
+import { liveOf, tokenTombstonesOf, uniteTokenTombstones } from '../../../core/at-most-once/attempts.ts'
 import { compareDots, formatDot, sameDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import { expiryTimestampOf } from '../../../core/causality/hybrid-clock.ts'

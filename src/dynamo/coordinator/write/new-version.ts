@@ -5,11 +5,11 @@
 // earlier one whose coordinator's clock was ahead. The write is then *reissued*: written once more, with a new dot and
 // a timestamp above the winner's (`timestamps.ts`).
 
-import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../../core/causality/attempts.ts'
+import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../../core/at-most-once/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
 import { sameDot } from '../../../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
-import { type AttemptToken, contextTimestampOf } from '../../../core/causality/tokens.ts'
+import { type AttemptToken, contextTimestampOf } from '../../../core/at-most-once/tokens.ts'
 import { compareByTimestamp, type Content, type Version } from '../../../core/causality/version.ts'
 import { holds, type KeyState, writeKeyState } from '../../../core/causality/key-state.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'

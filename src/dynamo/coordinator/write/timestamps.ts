@@ -10,7 +10,7 @@
 //
 // An eviction mark counts as a stored version, since it stands for the versions that a replica has evicted.
 
-import type { TokenTombstone } from '../../../core/causality/tokens.ts'
+import type { TokenTombstone } from '../../../core/at-most-once/tokens.ts'
 import type { CausalContext } from '../../../core/causality/context-token.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import { hybridFromMs, type HybridTime, msFromHybrid, timestampAfter } from '../../../core/causality/hybrid-clock.ts'

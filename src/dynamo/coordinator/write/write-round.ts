@@ -47,7 +47,7 @@ export interface Delivery {
   readonly send: (request: PendingWrite) => void
 }
 
-/** Decides when each request of a conditional write is sent (`turn-write.ts`). */
+/** Decides when each request of a conditional write is sent (`at-most-once/turn-write.ts`). */
 export interface DeliveryOrder {
   deliver(delivery: Delivery): void
   /** Called after each event of a round. `isLate` says that its hedge delay has passed. */

@@ -7,7 +7,7 @@ import { CONDITIONS, OPS, parseInt64, STATUSES, type Step, type StepResult } fro
 import { inPlace } from '../../../core/bytes.ts'
 import type { Content } from '../../../core/causality/version.ts'
 import { COMBINED_WRITES_MAX } from '../../../core/combined-writes.ts'
-import { WRITE_NUMBER_MAX, type WriteNumber } from '../../../core/write-number.ts'
+import { WRITE_NUMBER_MAX, type WriteNumber } from '../../../core/at-most-once/write-number.ts'
 import {
   arrayOf,
   binary,

@@ -8,8 +8,8 @@
 // A *numbering* follows the result of a numbered write, and records the write's number and its client's floor. An
 // *unabridged* entry marks a window that has pushed out no result early.
 
-import type { IdempotencyToken } from '../../../core/causality/tokens.ts'
-import type { WriteNumber } from '../../../core/write-number.ts'
+import type { IdempotencyToken } from '../../../core/at-most-once/tokens.ts'
+import type { WriteNumber } from '../../../core/at-most-once/write-number.ts'
 import { STATUSES, type StepResult } from '../../key-commands/model/steps.ts'
 
 export const ENTRY_BYTES = 26

@@ -2,7 +2,7 @@
 // result of its first attempt if and only if that attempt took effect.
 //
 // Every write sends and logs the whole window, so it keeps only what a client can still ask for. A numbered write
-// (`core/write-number.ts`) stores its client's floor beside its result, and drops that client's results below the
+// (`core/at-most-once/write-number.ts`) stores its client's floor beside its result, and drops that client's results below the
 // floor. A delayed duplicate of a write below the floor no longer finds its result, and is refused because of the
 // floor. The floor is newer than the results that it replaces, so it stays at least as long as they would have.
 //
@@ -15,8 +15,8 @@
 //   level recognize that case by the length. A window that reaches this length only because of its numberings
 //   (`result-entries.ts`) begins with an `unabridged` entry, which is the first entry that any node pushes out.
 
-import type { IdempotencyToken } from '../../../core/causality/tokens.ts'
-import type { WriteNumber } from '../../../core/write-number.ts'
+import type { IdempotencyToken } from '../../../core/at-most-once/tokens.ts'
+import type { WriteNumber } from '../../../core/at-most-once/write-number.ts'
 import {
   ENTRY_BYTES,
   floorAt,

@@ -6,7 +6,7 @@
 // saw.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../core/bytes.ts'
-import { IDEMPOTENCY_WINDOW_MS, type IdempotencyToken } from '../../../core/causality/tokens.ts'
+import { IDEMPOTENCY_WINDOW_MS, type IdempotencyToken } from '../../../core/at-most-once/tokens.ts'
 import { compareDots, type Dot, sameDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import { type HybridTime, hybridFromMs } from '../../../core/causality/hybrid-clock.ts'

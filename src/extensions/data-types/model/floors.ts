@@ -1,5 +1,5 @@
 // A client that numbers its increments sends a *floor*, the number below which it no longer retries
-// (`core/write-number.ts`). A tally stores the floor as a part of the attempt that carried it, so the floor is merged
+// (`core/at-most-once/write-number.ts`). A tally stores the floor as a part of the attempt that carried it, so the floor is merged
 // with that attempt and ages out with it.
 //
 // As soon as a floor is stored, delayed duplicates below it are refused. But the tally may drop its attempts below the

@@ -1,7 +1,7 @@
 // What a counter remembers of an idempotent increment, so that it counts once.
 
 import type { Dot } from '../../../core/causality/dot.ts'
-import type { WriteNumber } from '../../../core/write-number.ts'
+import type { WriteNumber } from '../../../core/at-most-once/write-number.ts'
 
 /** One attempt of an idempotent increment. */
 export interface IncrementAttempt {

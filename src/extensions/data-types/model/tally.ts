@@ -9,10 +9,10 @@
 //
 // Invariant: only a share's actor changes it, and only starting from the share's newest state.
 
-import { IDEMPOTENCY_WINDOW_MS } from '../../../core/causality/tokens.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../../core/at-most-once/tokens.ts'
 import { NONE_RETIRED } from '../../../core/causality/actor.ts'
 import { type Actor, compareDots, type Dot } from '../../../core/causality/dot.ts'
-import type { WriteNumber } from '../../../core/write-number.ts'
+import type { WriteNumber } from '../../../core/at-most-once/write-number.ts'
 import { withFloorsSettled, withoutSettled } from './floors.ts'
 import type { IncrementAttempt } from './increment-attempt.ts'
 

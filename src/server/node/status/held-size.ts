@@ -6,7 +6,7 @@
 
 import { bucketNameOf } from '../../../core/bucket-generation.ts'
 import { type Split, tryDecode } from '../../../core/bytes.ts'
-import { liveOf } from '../../../core/causality/attempts.ts'
+import { liveOf } from '../../../core/at-most-once/attempts.ts'
 import { contentBytesOf } from '../../../core/causality/expiry.ts'
 import { type ConflictMode, MERGE_POLICIES } from '../../../core/causality/merge-policy.ts'
 import { decodeRecord } from '../../../core/causality/record-encoding.ts'

@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../../../../src/core/byt
 import { compareDots, sameDot } from '../../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../../src/core/causality/dot-set.ts'
 import type { HybridTime } from '../../../../src/core/causality/hybrid-clock.ts'
-import type { IdempotencyToken } from '../../../../src/core/causality/tokens.ts'
+import type { IdempotencyToken } from '../../../../src/core/at-most-once/tokens.ts'
 import { hashOfFields } from '../../../../src/core/hash64.ts'
 import type { Entry } from '../../../../src/extensions/data-types/model/chunk.ts'
 import type { Carrier, ElementChange } from '../../../../src/extensions/data-types/model/collection.ts'

@@ -13,7 +13,7 @@ import {
   version,
 } from '../../../core/causality/model-replica.ts'
 import * as variants from '../../../core/causality/variants.ts'
-import { keyedToken } from '../../../core/causality/keyed-token.ts'
+import { keyedToken } from '../../../core/at-most-once/keyed-token.ts'
 
 const A = 'aaaaaaaaaaaaaaaa'
 const B = 'bbbbbbbbbbbbbbbb'

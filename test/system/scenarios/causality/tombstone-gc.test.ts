@@ -6,8 +6,8 @@ import {
   TOKEN_TOMBSTONES_MAX,
   tokenTombstonesOf,
   withoutDuplicateAttempts,
-} from '../../../../src/core/causality/attempts.ts'
-import { IDEMPOTENCY_WINDOW_MS } from '../../../../src/core/causality/tokens.ts'
+} from '../../../../src/core/at-most-once/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../../../src/core/at-most-once/tokens.ts'
 import { DotSet } from '../../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../../src/core/causality/hybrid-clock.ts'
 import { mergeIntoRecord } from '../../../../src/core/causality/record.ts'
@@ -27,7 +27,7 @@ import {
   version,
 } from '../../../core/causality/model-replica.ts'
 import * as naive from '../../../core/causality/variants.ts'
-import { keyedToken } from '../../../core/causality/keyed-token.ts'
+import { keyedToken } from '../../../core/at-most-once/keyed-token.ts'
 
 const A = 'aaaaaaaaaaaaaaaa'
 const B = 'bbbbbbbbbbbbbbbb'

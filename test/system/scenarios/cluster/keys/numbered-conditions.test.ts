@@ -1,8 +1,8 @@
 // The numbered conditional writes of the Node client leave nothing in their key, and still take effect at most once.
 
 import { describe, expect, test } from 'vitest'
-import { BRIEF_WINDOW_MS } from '../../../../../src/core/causality/tokens.ts'
-import { numberedKeyOf } from '../../../../../src/dynamo/coordinator/write/idempotency.ts'
+import { BRIEF_WINDOW_MS } from '../../../../../src/core/at-most-once/tokens.ts'
+import { numberedKeyOf } from '../../../../../src/dynamo/coordinator/at-most-once/idempotency.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, KEY, nodeOf, Scenario } from '../scenario.ts'
 import { ABSENT, holdWrites, MODES, unchanged } from './conditions.ts'

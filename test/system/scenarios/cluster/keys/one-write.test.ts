@@ -2,7 +2,7 @@
 // partition, through a coordinator that dies, or much later.
 
 import { describe, expect, test } from 'vitest'
-import { IDEMPOTENCY_WINDOW_MS } from '../../../../../src/core/causality/tokens.ts'
+import { IDEMPOTENCY_WINDOW_MS } from '../../../../../src/core/at-most-once/tokens.ts'
 import { DotSet } from '../../../../../src/core/causality/dot-set.ts'
 import { compareDots } from '../../../../../src/core/causality/dot.ts'
 import { EMPTY_CONTEXT } from '../../../../../src/core/causality/context-token.ts'

@@ -2,7 +2,7 @@
 // anchor.
 
 import { expect, test } from 'vitest'
-import { numberedKeyOf } from '../../../../../src/dynamo/coordinator/write/idempotency.ts'
+import { numberedKeyOf } from '../../../../../src/dynamo/coordinator/at-most-once/idempotency.ts'
 import type { KeyOperation } from '../../../../../src/extensions/atomic/model/operations.ts'
 import { wait } from '../../../../../src/simulator/machines/virtual-clock.ts'
 import { beginAtomic } from '../atomic/atomic-helpers.ts'

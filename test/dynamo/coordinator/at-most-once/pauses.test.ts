@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { Pauses } from '../../../src/dynamo/coordinator/write/pauses.ts'
-import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
+import { Pauses } from '../../../../src/dynamo/coordinator/at-most-once/pauses.ts'
+import { SimulatedProcess } from '../../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../../src/simulator/machines/virtual-clock.ts'
 
 function begin(cpuShare: number): { pauses: Pauses; time: VirtualTime; stall: (ms: number) => Promise<void> } {
   const time = new VirtualTime()

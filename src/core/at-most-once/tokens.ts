@@ -2,8 +2,8 @@
 // tells replicas and readers that they are attempts of one write. This file has the kinds of token, `attempts.ts` has the
 // rules for merging them, and `token-bytes.ts` their encoding.
 
-import type { Dot } from './dot.ts'
-import type { HybridTime } from './hybrid-clock.ts'
+import type { Dot } from '../causality/dot.ts'
+import type { HybridTime } from '../causality/hybrid-clock.ts'
 
 /** What a write's idempotency key and body hash to, in any bucket mode. */
 export interface IdempotencyToken {

@@ -7,8 +7,8 @@
 // every idempotent write since this one was sent. Atomic buckets need no such read: see `covers` in
 // atomic/model/result-window.ts.
 
-import { TOKEN_TOMBSTONES_MAX } from '../../../core/causality/attempts.ts'
-import { BRIEF_WINDOW_MS, IDEMPOTENCY_WINDOW_MS, type WriteToken } from '../../../core/causality/tokens.ts'
+import { TOKEN_TOMBSTONES_MAX } from '../../../core/at-most-once/attempts.ts'
+import { BRIEF_WINDOW_MS, IDEMPOTENCY_WINDOW_MS, type WriteToken } from '../../../core/at-most-once/tokens.ts'
 import { msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
 import type { KeyState } from '../../../core/causality/key-state.ts'
 import { isLive, type Version } from '../../../core/causality/version.ts'

@@ -4,7 +4,7 @@
 // copies the entries that both share.
 
 import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
-import { type ActorList, placeOf, sameActors } from './actor-list.ts'
+import { type ActorList, placeOf, sameActors } from '../causality/actor-list.ts'
 import { compareTokenTombstones, NO_TOKEN_TOMBSTONES } from './attempts.ts'
 import { type TokenTombstone, tokenTombstoneOf } from './tokens.ts'
 import { decodeToken, encodeToken } from './token-bytes.ts'
@@ -88,7 +88,7 @@ function encodeEntry(writer: ByteWriter, token: TokenTombstone, actors: ActorLis
   writer.varint(timestamp)
 }
 
-/** An id, a fingerprint and three varints. */
+/** A token and three varints. */
 const TOKEN_TOMBSTONE_BYTES_MIN = 8 + 4 + 3
 
 export function decodeTokenTombstones(reader: ByteReader, actors: ActorList): readonly TokenTombstone[] {

@@ -5,9 +5,9 @@
 // condition, and the losers of a key never stand in the way of its winner. Of the other writes, one at a time on each node
 // waits for the turns, in an order that cannot deadlock.
 
-import { writesOf } from '../../../core/causality/attempts.ts'
+import { writesOf } from '../../../core/at-most-once/attempts.ts'
 import { holds } from '../../../core/causality/key-state.ts'
-import type { WriteToken } from '../../../core/causality/tokens.ts'
+import type { WriteToken } from '../../../core/at-most-once/tokens.ts'
 import { effectiveQuorum } from '../../../core/quorum/level.ts'
 import type { Eventually } from '../../../core/receiver.ts'
 import { idOf } from '../../../core/ring/partition.ts'
@@ -21,10 +21,10 @@ import type { ReadResult } from '../read/quorum-read.ts'
 import { quorumCall } from '../replicas/quorum-call.ts'
 import { type ConditionalOptions, mustRuleOutEarlierAttempt, termsOf, tokenOf } from './conditional-terms.ts'
 import { Contenders } from './contenders.ts'
-import type { ExpiryRecorder } from './expiry-recorder.ts'
-import { type VersionTurn, writeAgain, type WrittenVersion } from './new-version.ts'
+import type { ExpiryRecorder } from '../write/expiry-recorder.ts'
+import { type VersionTurn, writeAgain, type WrittenVersion } from '../write/new-version.ts'
 import { type PutBase, readBase } from './put-base.ts'
-import type { StartedRequest, WriteAttempt } from './quorum-write.ts'
+import type { StartedRequest, WriteAttempt } from '../write/quorum-write.ts'
 import { Turn, type TurnDeps } from './turn.ts'
 import { TurnWrite } from './turn-write.ts'
 

@@ -1,10 +1,10 @@
 // What a key state tells a write about the earlier uses of its token.
 
 import { haveOtherBodies, isRetryOf, tokenExpiry, tokenUseOf, writesOf } from './attempts.ts'
-import type { HybridTime } from './hybrid-clock.ts'
-import type { KeyState } from './key-state.ts'
+import type { HybridTime } from '../causality/hybrid-clock.ts'
+import type { KeyState } from '../causality/key-state.ts'
 import { answersRetries, lastingTokenOf, provisionalTokenOf, type TokenTombstone, type TokenUse } from './tokens.ts'
-import type { Version } from './version.ts'
+import type { Version } from '../causality/version.ts'
 
 /**
  * Finds an earlier attempt of this write: the earliest one that is still stored, or else the token tombstone of the

@@ -4,8 +4,8 @@
 import { crc32 } from 'node:zlib'
 import { hashOfFields, hashOfLongBytes, hexOf } from '../../../core/hash64.ts'
 import type { Content } from '../../../core/causality/version.ts'
-import type { IdempotencyToken } from '../../../core/causality/tokens.ts'
-import type { WriteNumber } from '../../../core/write-number.ts'
+import type { IdempotencyToken } from '../../../core/at-most-once/tokens.ts'
+import type { WriteNumber } from '../../../core/at-most-once/write-number.ts'
 
 export function tokenIdOf(bucket: string, key: string, idempotencyKey: string): string {
   return hexOf(hashOfFields(['tag', bucket, key, idempotencyKey]))

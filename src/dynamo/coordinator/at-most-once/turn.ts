@@ -11,10 +11,10 @@
 //
 // Invariant: a replica is asked for a turn once, so its answer shows the key as it was while it gave that turn.
 
-import { isCancelled } from '../../../core/causality/cancellation.ts'
+import { isCancelled } from '../../../core/at-most-once/cancellation.ts'
 import { type Dot, parseDot } from '../../../core/causality/dot.ts'
 import { type HybridTime, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
-import type { ProvisionalToken } from '../../../core/causality/tokens.ts'
+import type { ProvisionalToken } from '../../../core/at-most-once/tokens.ts'
 import type { Version } from '../../../core/causality/version.ts'
 import type { FeatureSupport } from '../../../core/feature-levels.ts'
 import { hasMajorityOf } from '../../../core/quorum/level.ts'
@@ -29,7 +29,7 @@ import type { Answered, ReadAnswer, ReplicaRead, RequestFailure, WriteAnswer } f
 import type { Queued } from '../replicas/single-requests.ts'
 import type { Pauses } from './pauses.ts'
 import type { BaseTurn } from './put-base.ts'
-import { latestKnown, type TimestampDeps } from './timestamps.ts'
+import { latestKnown, type TimestampDeps } from '../write/timestamps.ts'
 
 export interface TurnDeps extends TimestampDeps {
   readonly pauses: Pauses

@@ -11,11 +11,11 @@ import type { KeyPlan } from '../plan.ts'
 import type { ReadResult } from '../read/quorum-read.ts'
 import { NOT_SENT, type OutgoingWrite, type WriteAnswer } from '../replicas/replica-answers.ts'
 import { cancelLapsed } from './cancellations.ts'
-import type { VersionTurn } from './new-version.ts'
-import type { WriteAttempt } from './quorum-write.ts'
-import type { TimestampDeps } from './timestamps.ts'
+import type { VersionTurn } from '../write/new-version.ts'
+import type { WriteAttempt } from '../write/quorum-write.ts'
+import type { TimestampDeps } from '../write/timestamps.ts'
 import { NO_TURN, type Turn } from './turn.ts'
-import type { Delivery } from './write-round.ts'
+import type { Delivery } from '../write/write-round.ts'
 
 export class TurnWrite implements VersionTurn {
   readonly turn: Turn

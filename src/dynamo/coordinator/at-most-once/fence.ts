@@ -8,14 +8,14 @@
 // - In `lww`, an attempt loses to its retry, and to every write that beats the retry.
 // - In `siblings`, an attempt supersedes nothing that followed its retry, because a timestamp exceeds all in its context.
 //   But it would return as a sibling, so the attempts of a PUT also carry a token with the fence's id. The write that
-//   supersedes the retry then removes the earlier attempts as duplicates (`core/causality/attempts.ts`).
+//   supersedes the retry then removes the earlier attempts as duplicates (`core/at-most-once/attempts.ts`).
 //
 // A late attempt cannot just take the end of its fence as its timestamp. In `lww` it would bring back a key that was
 // deleted after its retry, once the tombstone is purged.
 
 import { hybridFromMs, type HybridTime } from '../../../core/causality/hybrid-clock.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
-import type { FencedToken } from '../../../core/causality/tokens.ts'
+import type { FencedToken } from '../../../core/at-most-once/tokens.ts'
 import type { RetryOptions } from '../operations.ts'
 import type { KeyPlan } from '../plan.ts'
 

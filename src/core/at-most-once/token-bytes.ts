@@ -3,7 +3,7 @@
 // token has the context timestamp 0. Only this file knows those values.
 
 import type { ByteReader, ByteWriter } from '../bytes.ts'
-import type { HybridTime } from './hybrid-clock.ts'
+import type { HybridTime } from '../causality/hybrid-clock.ts'
 import { type AttemptToken, lastingTokenOf, provisionalTokenOf, type Token, type WriteToken } from './tokens.ts'
 
 const FINGERPRINT_OF = { fenced: 'ffffffff', brief: 'fffffffe', cancellation: 'fffffffd' } as const

@@ -1,14 +1,14 @@
 // Gives a conditional write its token, and decides what it tells the replicas when it asks for their turns.
 //
 // The Node client numbers its conditional writes, and a busy key must not keep a token tombstone for each. So they get
-// brief tokens (`core/causality/tokens.ts`), and still take effect at most once:
+// brief tokens (`core/at-most-once/tokens.ts`), and still take effect at most once:
 // - A retry leaves a token tombstone, which a late first attempt finds. The tombstone outlasts that attempt's deadline,
 //   and a node that was paused for longer refuses it (`paused-writes.ts`).
 // - A first attempt leaves none, but the replicas remember it (`replica/stored-attempts.ts`). If they may have forgotten
 //   it, a retry that names an ETag is safe anyway, because that attempt has ended the ETag. Any other retry is refused.
 
 import { policyOf } from '../../../core/causality/merge-policy.ts'
-import { provisionalTokenOf, type WriteToken } from '../../../core/causality/tokens.ts'
+import { provisionalTokenOf, type WriteToken } from '../../../core/at-most-once/tokens.ts'
 import { hexOf } from '../../../core/hash64.ts'
 import type { Precondition } from '../operations.ts'
 import type { KeyPlan } from '../plan.ts'

@@ -6,8 +6,8 @@
 // alive, but never removes a version that should survive.
 
 import { isCancelled } from './cancellation.ts'
-import { compareDots, sameDot } from './dot.ts'
-import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
+import { compareDots, sameDot } from '../causality/dot.ts'
+import { hybridFromMs, type HybridTime } from '../causality/hybrid-clock.ts'
 import {
   BRIEF_WINDOW_MS,
   contextTimestampOf,
@@ -20,7 +20,7 @@ import {
   type TokenUse,
   useOf,
 } from './tokens.ts'
-import { isLive, type Version } from './version.ts'
+import { isLive, type Version } from '../causality/version.ts'
 
 /** Whether the version leaves a token tombstone when it is removed. */
 export function hasLastingToken(version: Version): version is Version & { readonly token: LastingToken } {

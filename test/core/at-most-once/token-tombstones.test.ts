@@ -3,9 +3,13 @@
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
-import { compareTokenTombstones, latestTombstones, uniteTokenTombstones } from '../../../src/core/causality/attempts.ts'
-import type { TokenTombstone } from '../../../src/core/causality/tokens.ts'
-import { decodeTokenTombstones, encodeTokenTombstones } from '../../../src/core/causality/token-tombstone-bytes.ts'
+import {
+  compareTokenTombstones,
+  latestTombstones,
+  uniteTokenTombstones,
+} from '../../../src/core/at-most-once/attempts.ts'
+import type { TokenTombstone } from '../../../src/core/at-most-once/tokens.ts'
+import { decodeTokenTombstones, encodeTokenTombstones } from '../../../src/core/at-most-once/token-tombstone-bytes.ts'
 
 const ACTORS = ['a', 'b', 'c'].map((digit) => digit.repeat(16))
 

@@ -10,9 +10,9 @@
 //
 // Invariant: a cancellation is written only after its writer has passed, and matches no version that has seen that writer.
 
-import { uniteTokenTombstones } from '../../../core/causality/attempts.ts'
-import type { TokenTombstone } from '../../../core/causality/tokens.ts'
-import { cancellationOf, isCancelled } from '../../../core/causality/cancellation.ts'
+import { uniteTokenTombstones } from '../../../core/at-most-once/attempts.ts'
+import type { TokenTombstone } from '../../../core/at-most-once/tokens.ts'
+import { cancellationOf, isCancelled } from '../../../core/at-most-once/cancellation.ts'
 import { compareDots, parseDot } from '../../../core/causality/dot.ts'
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import type { KeyState } from '../../../core/causality/key-state.ts'
@@ -24,7 +24,7 @@ import type { Precondition } from '../operations.ts'
 import { atBucketW, type KeyPlan } from '../plan.ts'
 import type { ReadResult } from '../read/quorum-read.ts'
 import { isNotApplied } from '../write-result.ts'
-import { write, type WriteAttempt, type WritingDeps } from './quorum-write.ts'
+import { write, type WriteAttempt, type WritingDeps } from '../write/quorum-write.ts'
 
 /** The longest ETag that a node gives out is shorter. */
 const ETAG_CHARS_MAX = 40

@@ -1,5 +1,5 @@
 // A fence lets a client retry a PUT or DELETE in a `siblings` or `lww` bucket while another node may still hold an
-// earlier attempt. `dynamo/coordinator/write/fence.ts` has the rules.
+// earlier attempt. `dynamo/coordinator/at-most-once/fence.ts` has the rules.
 
 /** The times between which an attempt gets its timestamp, in milliseconds since the epoch. */
 export interface Fence {

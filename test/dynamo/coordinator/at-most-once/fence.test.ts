@@ -1,11 +1,11 @@
 // What nodes do with the first attempt and the retries of a fenced write.
 
 import { describe, expect, test } from 'vitest'
-import { msFromHybrid } from '../../../src/core/causality/hybrid-clock.ts'
-import type { Fence } from '../../../src/core/fence.ts'
-import type { PutOptions } from '../../../src/dynamo/coordinator/operations.ts'
-import { invariant } from '../../../src/errors.ts'
-import { SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
+import { msFromHybrid } from '../../../../src/core/causality/hybrid-clock.ts'
+import type { Fence } from '../../../../src/core/at-most-once/fence.ts'
+import type { PutOptions } from '../../../../src/dynamo/coordinator/operations.ts'
+import { invariant } from '../../../../src/errors.ts'
+import { SimulatedCluster } from '../../../../src/simulator/simulated-cluster.ts'
 
 const KEY = { bucket: 'b', key: 'k', timeoutMs: 1000 }
 

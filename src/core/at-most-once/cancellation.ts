@@ -1,8 +1,8 @@
 // A *cancellation* is a token tombstone that removes one version: that of a conditional write which can no longer pass,
-// because another has passed in its place (`coordinator/write/cancellations.ts`).
+// because another has passed in its place (`coordinator/at-most-once/cancellations.ts`).
 
 import { hashOfFields, hexOf } from '../hash64.ts'
-import type { HybridTime } from './hybrid-clock.ts'
+import type { HybridTime } from '../causality/hybrid-clock.ts'
 import type { Cancellation, Token } from './tokens.ts'
 
 /** The token that cancels the version with this token id and timestamp. Another try of its write has another timestamp. */

@@ -4,13 +4,13 @@
 //
 // Invariant: an attempt never supersedes another attempt of the same write, unless that one is the first of a fenced write.
 
-import { isRetryOf } from '../../../core/causality/attempts.ts'
+import { isRetryOf } from '../../../core/at-most-once/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
 import type { DotSet } from '../../../core/causality/dot-set.ts'
-import { earlierAttemptIn } from '../../../core/causality/earlier-attempts.ts'
+import { earlierAttemptIn } from '../../../core/at-most-once/earlier-attempts.ts'
 import { entityTag } from '../../../core/causality/key-state-digest.ts'
 import { EMPTY_KEY_STATE } from '../../../core/causality/key-state.ts'
-import { type AttemptToken, type TokenUse, useOf, type WriteToken } from '../../../core/causality/tokens.ts'
+import { type AttemptToken, type TokenUse, useOf, type WriteToken } from '../../../core/at-most-once/tokens.ts'
 import type { Version } from '../../../core/causality/version.ts'
 import { contextOf, preconditionFails, readReceipt, shown } from '../answers.ts'
 import { diagnosticsOf } from '../explanation.ts'
@@ -18,10 +18,10 @@ import type { Failure, PutOptions } from '../operations.ts'
 import { baseReadPlan, byPrimaries, type KeyPlan } from '../plan.ts'
 import type { ReadingDeps, ReadResult, ReadUnderSettings } from '../read/quorum-read.ts'
 import { readBeforeWrite, readCurrent, type ReadInTurn } from '../read/read-before-write.ts'
-import type { ExpiryRecorder } from './expiry-recorder.ts'
-import { enlargesKey } from './key-growth.ts'
+import type { ExpiryRecorder } from '../write/expiry-recorder.ts'
+import { enlargesKey } from '../write/key-growth.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread, tokenWindowOf } from './paused-writes.ts'
-import type { StartedRequest, WriteAttempt } from './quorum-write.ts'
+import type { StartedRequest, WriteAttempt } from '../write/quorum-write.ts'
 import { attemptTokenOf, firstTokenOf, retryTokenOf, type TokenedWrite, type WriteOptions } from './write-tokens.ts'
 
 export interface PutBase {

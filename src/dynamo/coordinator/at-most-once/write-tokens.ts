@@ -2,15 +2,15 @@
 // `conditional-terms.ts` has the further cases of a conditional write.
 
 import type { CausalContext } from '../../../core/causality/context-token.ts'
-import { earlierUseExpiry } from '../../../core/causality/earlier-attempts.ts'
-import { writeTokenOf } from '../../../core/causality/token-bytes.ts'
+import { earlierUseExpiry } from '../../../core/at-most-once/earlier-attempts.ts'
+import { writeTokenOf } from '../../../core/at-most-once/token-bytes.ts'
 import {
   type AttemptToken,
   lastingTokenOf,
   type ProvisionalToken,
   provisionalTokenOf,
   type WriteToken,
-} from '../../../core/causality/tokens.ts'
+} from '../../../core/at-most-once/tokens.ts'
 import { shown } from '../answers.ts'
 import type { DeleteOptions, Precondition, PutOptions } from '../operations.ts'
 import type { KeyPlan } from '../plan.ts'
