@@ -83,7 +83,10 @@ export const RULES: Rules = {
     const answer = asked.union(DotSet.of(version.dot))
     const record = primary.records.get(key)
     const holdsItAlone = record?.versions.length === 1 && sameDot(record.versions[0]!.dot, version.dot)
-    if (holdsItAlone && !primary.isBootstrapping) answer.addAll(primary.rules.contextOf(record, primary.clock))
+    // The context must not cover a version whose token tombstone the writer may lack.
+    const hasNoTokenTombstones = record?.tokenTombstones.length === 0
+    if (holdsItAlone && hasNoTokenTombstones && !primary.isBootstrapping)
+      answer.addAll(primary.rules.contextOf(record, primary.clock))
     return answer
   },
   pieces: (keyState) => [keyState],

@@ -2,16 +2,28 @@
 // the set of all events that it has received, and nothing is forgotten. `World` runs the model in step with replicas
 // that use the production rules, and throws if they differ.
 //
-// Invariant: a replica's events are causally closed for each key, and the maximal ones are visible.
+// Invariant: a replica's events are causally closed for each key, and the maximal ones are visible, except the
+// attempts that `naive-attempts.ts` removes.
 
-import { compareDots, type Dot, formatDot } from '../../../src/core/causality/dot.ts'
+import { tokenTombstonesOf, uniteTokenTombstones } from '../../../src/core/at-most-once/attempts.ts'
+import { IDEMPOTENCY_WINDOW_MS, type TokenTombstone } from '../../../src/core/at-most-once/tokens.ts'
+import { compareDots, formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { EMPTY_KEY_STATE, mergeKeyStates, type Conflict, type KeyState } from '../../../src/core/causality/key-state.ts'
+import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
+import {
+  type Conflict,
+  decodeKeyState,
+  EMPTY_KEY_STATE,
+  encodeKeyState,
+  type KeyState,
+  mergeKeyStates,
+  writeKeyState,
+} from '../../../src/core/causality/key-state.ts'
+import { type AttemptEvent, attemptOf, cancellationsBy, checkAttempts, isRemoved, tokenOf } from './naive-attempts.ts'
 import type { Step } from './schedules.ts'
 import {
   ModelReplica,
   primariesNamed,
-  put,
   type Report,
   type Rules,
   type Snapshot,
@@ -19,12 +31,10 @@ import {
   version,
 } from './model-replica.ts'
 
-interface Event {
+interface Event extends AttemptEvent {
   readonly id: string
-  readonly dot: Dot
   readonly key: string
   readonly isTombstone: boolean
-  readonly timestamp: number
   readonly past: ReadonlySet<string>
 }
 
@@ -32,7 +42,10 @@ interface Event {
 interface Session {
   readonly seen: DotSet
   readonly timestamp: number
+  readonly tokenTombstones: readonly TokenTombstone[]
   readonly known: ReadonlySet<string>
+  /** The versions that the client was shown, or has written. */
+  readonly shown: readonly Event[]
 }
 
 interface Message {
@@ -75,7 +88,8 @@ export class World {
   readonly #snapshots: SnapshotInFlight[] = []
   readonly #reports = new Map<string, Report>()
   readonly #counters = new Map<string, number>()
-  #tick = 0
+  /** Begins a whole window after time 0, before which token tombstones are forgotten. */
+  #tick = hybridFromMs(IDEMPOTENCY_WINDOW_MS)
   #wiped = false
   #corrupted = false
 
@@ -170,11 +184,19 @@ export class World {
     // Coordinators have different clocks, so writes without a context may have timestamps out of order.
     const timestamp = Math.max(this.#tick + step.actor * 7, (session?.timestamp ?? 0) + 1)
     const isTombstone = step.op === 'delete'
-    const value = version(actor, counter, isTombstone ? null : `${actor[0]}${counter}`, { timestamp })
+    const earlier = [...this.#events.values()].filter((other) => other.key === key)
+    const attempt = attemptOf(step, earlier, session?.timestamp ?? 0)
+    const token = attempt && tokenOf(attempt)
+    const value = version(actor, counter, isTombstone ? null : `${actor[0]}${counter}`, { timestamp, token })
     const id = formatDot(value.dot)
-    const event: Event = { id, dot: value.dot, key, isTombstone, timestamp, past: session?.known ?? new Set() }
+    const cancels =
+      step.cancels === undefined ? undefined : earlier.filter((other) => other.attempt).at(-1 - step.cancels)
+    const past = session?.known ?? new Set<string>()
+    const replaces = session?.shown ?? []
+    const event: Event = { id, dot: value.dot, key, isTombstone, timestamp, past, attempt, replaces, cancels }
     this.#events.set(id, event)
-    const keyState = put(value, session?.seen)
+    const carried = uniteTokenTombstones(session?.tokenTombstones ?? [], cancellationsBy(event))
+    const keyState = decodeKeyState(encodeKeyState(writeKeyState(value, session?.seen ?? DotSet.empty(), carried)))
     const acks = new Map<string, number>()
     const table = new Map(this.primaries.map((primary) => [primary.name, primary.storage] as const))
     let seen = this.primaries[0]!.rules.answer(session?.seen ?? DotSet.empty(), value, NOBODY, key)
@@ -187,7 +209,8 @@ export class World {
     if (acks.size === 0) return
     const known = new Set([...event.past, id])
     this.#claimsOnly(key, seen, known, 'an answer')
-    sessions.push({ seen, timestamp, known })
+    const tokenTombstones = uniteTokenTombstones(carried, tokenTombstonesOf([value], true))
+    sessions.push({ seen, timestamp, tokenTombstones, known, shown: [event] })
   }
 
   /** Returns whether the replica accepted the write. */
@@ -252,7 +275,10 @@ export class World {
     this.#same(`a read of ${read.key}`, read.keyState, read.known)
     this.#claimsOnly(read.key, read.keyState.seen, read.known, 'a read')
     const timestamp = read.keyState.versions.reduce((greatest, v) => Math.max(greatest, v.timestamp), 0)
-    this.#sessions.get(read.key)!.push({ seen: read.keyState.seen, timestamp, known: new Set(read.known) })
+    const { seen, versions } = read.keyState
+    const tokenTombstones = uniteTokenTombstones(read.keyState.tokenTombstones, tokenTombstonesOf(versions, true))
+    const shown = versions.map(({ dot }) => this.#event(formatDot(dot)))
+    this.#sessions.get(read.key)!.push({ seen, timestamp, tokenTombstones, known: new Set(read.known), shown })
   }
 
   // ── repair ──
@@ -357,6 +383,8 @@ export class World {
     const superseded = new Set<string>()
     for (const id of known) for (const before of this.#event(id).past) superseded.add(before)
     let maximal = [...known].filter((id) => !superseded.has(id))
+    const events = [...known].map((id) => this.#event(id))
+    if (this.#conflict === 'siblings') maximal = maximal.filter((id) => !isRemoved(this.#event(id), events))
     if (this.#conflict === 'lww' && maximal.length > 1) {
       const greatest = (a: string, b: string): string => {
         const [x, y] = [this.#event(a), this.#event(b)]
@@ -378,6 +406,7 @@ export class World {
       if (content === null && this.#purged.has(formatDot(dot))) continue
       if (!maximal.includes(formatDot(dot))) throw new Error(`${who} holds ${formatDot(dot)}, which is superseded`)
     }
+    checkAttempts(who, keyState, events)
   }
 
   /** Checks that a context names only events that its holder has seen, directly or through a superseding event. */

@@ -2,10 +2,15 @@
 // step that does not apply when it is reached is a no-op, so schedules can shrink freely.
 
 import * as fc from 'fast-check'
+import type { WriteToken } from '../../../src/core/at-most-once/tokens.ts'
 
 export type Step =
   | {
       readonly op: 'put' | 'delete'
+      /** Makes the write an attempt. Writes of one key with the same `op` and `attemptOf` are attempts of one write. */
+      readonly attemptOf?: { readonly kind: WriteToken['kind']; readonly write: number }
+      /** Makes the write carry the cancellation of an earlier attempt, counted from the latest. */
+      readonly cancels?: number
       readonly key: number
       readonly actor: number
       readonly session: number
@@ -33,15 +38,19 @@ export interface Weights {
   readonly sync: number
   readonly fault: number
   readonly read: number
+  readonly attempt?: number
+  readonly cancel?: number
 }
 
 export const EVERYTHING: Weights = { delete: 3, purge: 4, sync: 4, fault: 1, read: 4 }
+export const TOKENS: Weights = { ...EVERYTHING, attempt: 12, cancel: 2 }
 export const TOMBSTONES: Weights = { delete: 6, purge: 8, sync: 0, fault: 0, read: 2 }
 export const LOST_DISKS: Weights = { delete: 0, purge: 0, sync: 8, fault: 3, read: 4 }
 
 export function steps(weights: Weights, keys = 2): fc.Arbitrary<Step[]> {
   const key = fc.nat(keys - 1)
   const write = { key, actor: fc.nat(2), session: fc.integer({ min: -2, max: 3 }), primaries: fc.nat(7) }
+  const attemptOf = fc.record({ kind: fc.constantFrom('keyed', 'fenced', 'brief'), write: fc.nat(1) })
   const of = (weight: number, arbitrary: fc.Arbitrary<Step>): { weight: number; arbitrary: fc.Arbitrary<Step> } => ({
     weight,
     arbitrary,
@@ -60,6 +69,8 @@ export function steps(weights: Weights, keys = 2): fc.Arbitrary<Step[]> {
     of(weights.purge, fc.record({ op: fc.constant('prune' as const), primary, key })),
     of(weights.fault, fc.record({ op: fc.constant('wipe' as const), primary })),
     of(weights.fault, fc.record({ op: fc.constant('corrupt' as const), primary, keys: fc.nat(3) })),
+    of(weights.attempt ?? 0, fc.record({ op: fc.constantFrom('put', 'put', 'put', 'delete'), ...write, attemptOf })),
+    of(weights.cancel ?? 0, fc.record({ op: fc.constant('delete' as const), ...write, cancels: fc.nat(3) })),
   )
   return fc.array(step, { minLength: 4, maxLength: 60, size: 'max' })
 }
