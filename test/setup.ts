@@ -6,6 +6,7 @@ import * as fc from 'fast-check'
 import { beforeEach, expect } from 'vitest'
 import { testSeed } from '../scripts/ci/seed.ts'
 import { SeededRandom } from '../src/simulator/machines/seeded-random.ts'
+import './wait-limits.ts'
 
 // The compile cache is for this worker. The processes that a test starts must choose their own.
 delete process.env['NODE_COMPILE_CACHE']

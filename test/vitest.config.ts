@@ -8,11 +8,13 @@ import { testSeed } from '../scripts/ci/seed.ts'
 import {
   ISOLATED_SUITES,
   MOCKING_SUITES,
+  POLL_MS_MAX,
   QUICK_SUITES,
   QUIET_SUITES,
   RELEASE_SUITES,
   SHARING_SUITES,
   SLOW_SUITES,
+  TEST_MS_MAX,
   WORKERS,
 } from './suites.ts'
 
@@ -57,10 +59,9 @@ const config: ViteUserConfig = defineConfig({
     pool: 'forks',
     maxWorkers: WORKERS,
     reporters: ['default', './scripts/ci/skip-reporter.ts', './scripts/ci/seed-reporter.ts'],
-    testTimeout: 60_000,
-    hookTimeout: 60_000,
-    // The default of one second is shorter than a stall of a busy machine. `vi.waitFor` has no such setting.
-    expect: { poll: { timeout: 30_000 } },
+    testTimeout: TEST_MS_MAX,
+    hookTimeout: TEST_MS_MAX,
+    expect: { poll: { timeout: POLL_MS_MAX } },
     restoreMocks: true,
     coverage: {
       provider: 'v8',
