@@ -26,7 +26,7 @@ for (const property of PROPERTIES) {
   const { name, statement, check, expectsCounterexample } = property
   if (!check || expectsCounterexample) continue
 
-  test(`${name}: ${statement}`, { timeout: 300_000 }, async () => {
+  test(`${name}: ${statement}`, async () => {
     processes ??= await startProcesses(5)
     const schedule = await scheduleFor(property, processes)
     const log: string[] = []

@@ -46,7 +46,7 @@ export class RealCluster implements Cluster {
     const cluster = new RealCluster(processes, bucket)
     // A member that has just started, or is slow to answer, holds up the creation of a bucket.
     const create = (): Promise<unknown> => cluster.#json('node-0', `buckets/${bucket}`, { n, r, w, conflict, sloppy })
-    await vi.waitFor(create, { timeout: 60_000, interval: 200 })
+    await vi.waitFor(create, { interval: 200 })
     for (const { name } of processes.nodes) await cluster.setRepairs(name, repairs)
     const placement = await cluster.#json<{ preferenceList: string[] }>('node-0', `ring/${cluster.#key}`)
     cluster.primaries = placement.preferenceList

@@ -34,7 +34,7 @@ const SCHEDULE: Schedule = {
 
 const { name, statement, check } = PROPERTIES.find((property) => property.name === 'quorums')!
 
-test(`${name}: ${statement}`, { timeout: 300_000 }, async () => {
+test(`${name}: ${statement}`, async () => {
   const processes = await startProcesses(SCHEDULE.nodes)
   onTestFinished(() => processes.stop())
   const log: string[] = []

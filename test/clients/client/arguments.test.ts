@@ -91,90 +91,86 @@ async function perform([name, target]: Example, args: readonly unknown[]): Promi
   await result[Symbol.asyncDispose]?.()
 }
 
-test(
-  'an odd argument or option of any call causes no other error than a QuorateError',
-  { timeout: 120_000 },
-  async () => {
-    const served = await serve()
-    const db = served.client()
-    const url = `127.0.0.1:${served.port}`
-    const atomic = await db.atomic('atomic', { settings: { changesSeconds: '1h' } })
-    const [cache, sets, maps] = await Promise.all([db.cache('cache'), db.sets('sets'), db.maps('maps')])
-    await atomic.set('watched', 1)
-    const inTransaction = Object.fromEntries(
-      ['get', 'getMany', 'set', 'delete', 'increment'].map((name) => [
-        name,
-        (...args: unknown[]) => atomic.transaction((tx) => perform([name, tx], args)),
-      ]),
-    )
-    const entryPoints = {
-      // It makes no call, so it contacts no address.
-      createClient,
-      connect: (options: object) =>
-        connect(url, options?.constructor === Object ? { token: 'admin', discover: false, ...options } : options),
-    }
-    const one = (): number => 1
-    const examples: Example[] = [
-      ['createClient', entryPoints, url, {}],
-      ['connect', entryPoints, {}],
-      ...Object.keys(OFFERED).map((opener): Example => [opener, db, `opened-${opener}`, {}]),
-      ['bucket', db, 'b', {}],
-      ['createBucket', db, 'created', { n: 1 }, {}],
-      ...['bucketSettings', 'deleteBucket'].map((name): Example => [name, db, 'created', {}]),
-      ['listBuckets', db, {}],
-      ['request', db, 'POST', '/healthz', {}],
-      ['clear', db.bucket('cleared'), {}],
-      ...['get', 'getEntry', 'has', 'delete', 'deletePrefix', 'lock'].map((name): Example => [name, atomic, 'k', {}]),
-      ...['getMany', 'deleteMany'].map((name): Example => [name, atomic, ['k'], {}]),
-      ...['set', 'create', 'increment', 'touch'].map((name): Example => [name, atomic, name, 100, {}]),
-      ...['keys', 'entries', 'page', 'changes'].map((name): Example => [name, atomic, {}]),
-      ['setMany', atomic, { many: 1 }, {}],
-      ['update', atomic, 'updated', one, {}],
-      ['transaction', atomic, one, {}],
-      ['watch', atomic, 'watched', {}],
-      ['getOrCompute', cache, 'k', one, {}],
-      ...['add', 'remove'].map((name): Example => [name, sets, 'k', ['a'], {}]),
-      ['setFields', maps, 'k', { a: 1 }, {}],
-      ['removeFields', maps, 'k', ['a'], {}],
-      ...['get', 'delete'].map((name): Example => [name, inTransaction, 'tx']),
-      ['getMany', inTransaction, ['tx'], {}],
-      ...['set', 'increment'].map((name): Example => [name, inTransaction, 'tx', 1, {}]),
-    ]
-    const calls = [db, atomic].flatMap((object) => Object.getOwnPropertyNames(Object.getPrototypeOf(object)))
-    expect(calls.filter((call) => !examples.some(([name]) => name === call))).toEqual([
-      'constructor',
-      'close',
-      'constructor',
-    ])
+test('an odd argument or option of any call causes no other error than a QuorateError', async () => {
+  const served = await serve()
+  const db = served.client()
+  const url = `127.0.0.1:${served.port}`
+  const atomic = await db.atomic('atomic', { settings: { changesSeconds: '1h' } })
+  const [cache, sets, maps] = await Promise.all([db.cache('cache'), db.sets('sets'), db.maps('maps')])
+  await atomic.set('watched', 1)
+  const inTransaction = Object.fromEntries(
+    ['get', 'getMany', 'set', 'delete', 'increment'].map((name) => [
+      name,
+      (...args: unknown[]) => atomic.transaction((tx) => perform([name, tx], args)),
+    ]),
+  )
+  const entryPoints = {
+    // It makes no call, so it contacts no address.
+    createClient,
+    connect: (options: object) =>
+      connect(url, options?.constructor === Object ? { token: 'admin', discover: false, ...options } : options),
+  }
+  const one = (): number => 1
+  const examples: Example[] = [
+    ['createClient', entryPoints, url, {}],
+    ['connect', entryPoints, {}],
+    ...Object.keys(OFFERED).map((opener): Example => [opener, db, `opened-${opener}`, {}]),
+    ['bucket', db, 'b', {}],
+    ['createBucket', db, 'created', { n: 1 }, {}],
+    ...['bucketSettings', 'deleteBucket'].map((name): Example => [name, db, 'created', {}]),
+    ['listBuckets', db, {}],
+    ['request', db, 'POST', '/healthz', {}],
+    ['clear', db.bucket('cleared'), {}],
+    ...['get', 'getEntry', 'has', 'delete', 'deletePrefix', 'lock'].map((name): Example => [name, atomic, 'k', {}]),
+    ...['getMany', 'deleteMany'].map((name): Example => [name, atomic, ['k'], {}]),
+    ...['set', 'create', 'increment', 'touch'].map((name): Example => [name, atomic, name, 100, {}]),
+    ...['keys', 'entries', 'page', 'changes'].map((name): Example => [name, atomic, {}]),
+    ['setMany', atomic, { many: 1 }, {}],
+    ['update', atomic, 'updated', one, {}],
+    ['transaction', atomic, one, {}],
+    ['watch', atomic, 'watched', {}],
+    ['getOrCompute', cache, 'k', one, {}],
+    ...['add', 'remove'].map((name): Example => [name, sets, 'k', ['a'], {}]),
+    ['setFields', maps, 'k', { a: 1 }, {}],
+    ['removeFields', maps, 'k', ['a'], {}],
+    ...['get', 'delete'].map((name): Example => [name, inTransaction, 'tx']),
+    ['getMany', inTransaction, ['tx'], {}],
+    ...['set', 'increment'].map((name): Example => [name, inTransaction, 'tx', 1, {}]),
+  ]
+  const calls = [db, atomic].flatMap((object) => Object.getOwnPropertyNames(Object.getPrototypeOf(object)))
+  expect(calls.filter((call) => !examples.some(([name]) => name === call))).toEqual([
+    'constructor',
+    'close',
+    'constructor',
+  ])
 
-    // Generated strings and numbers are left out, because many are valid, and would only make a call slow.
-    const leaves = SIMPLE.map((value) => fc.constant(value))
-    const nested = fc.anything({ values: leaves, maxDepth: 2, withMap: true, withSet: true, withNullPrototype: true })
-    const values = [...ODD, ...(await fc.sample(nested, 5))]
-    const foreign: string[] = []
-    const attempt = (example: Example, args: readonly unknown[]): Promise<string> =>
-      perform(example, args).then(
-        () => '',
-        (error: unknown) => {
-          if (!(error instanceof QuorateError)) foreign.push(`${example[0]} of ${inspect(args)}: ${inspect(error)}`)
-          return String(error)
-        },
-      )
-    for (const example of examples) {
-      const [name, , ...args] = example
-      const refusal = await attempt(example, args.with(-1, { unknown: 1 }))
-      const options = /use any of: (.*)/.exec(refusal)?.[1]?.split(', ') ?? []
-      expect(options.length > 0, name).toBe(typeof args.at(-1) === 'object')
-      for (const value of values) {
-        const variants = args.map((_, at) => args.with(at, value))
-        variants.push(...options.map((option) => args.with(-1, { [option]: value })))
-        if (name === 'createBucket')
-          variants.push(
-            ...[...FIXED_SETTINGS, ...FREE_SETTINGS, 'preset'].map((setting) => args.with(1, { [setting]: value })),
-          )
-        await Promise.all(variants.map((variant) => attempt(example, variant)))
-      }
+  // Generated strings and numbers are left out, because many are valid, and would only make a call slow.
+  const leaves = SIMPLE.map((value) => fc.constant(value))
+  const nested = fc.anything({ values: leaves, maxDepth: 2, withMap: true, withSet: true, withNullPrototype: true })
+  const values = [...ODD, ...(await fc.sample(nested, 5))]
+  const foreign: string[] = []
+  const attempt = (example: Example, args: readonly unknown[]): Promise<string> =>
+    perform(example, args).then(
+      () => '',
+      (error: unknown) => {
+        if (!(error instanceof QuorateError)) foreign.push(`${example[0]} of ${inspect(args)}: ${inspect(error)}`)
+        return String(error)
+      },
+    )
+  for (const example of examples) {
+    const [name, , ...args] = example
+    const refusal = await attempt(example, args.with(-1, { unknown: 1 }))
+    const options = /use any of: (.*)/.exec(refusal)?.[1]?.split(', ') ?? []
+    expect(options.length > 0, name).toBe(typeof args.at(-1) === 'object')
+    for (const value of values) {
+      const variants = args.map((_, at) => args.with(at, value))
+      variants.push(...options.map((option) => args.with(-1, { [option]: value })))
+      if (name === 'createBucket')
+        variants.push(
+          ...[...FIXED_SETTINGS, ...FREE_SETTINGS, 'preset'].map((setting) => args.with(1, { [setting]: value })),
+        )
+      await Promise.all(variants.map((variant) => attempt(example, variant)))
     }
-    expect(foreign).toEqual([])
-  },
-)
+  }
+  expect(foreign).toEqual([])
+})

@@ -8,8 +8,6 @@ import { clock } from '../../../src/clients/client/time.ts'
 import { type Answer, problem, type StubNode, stubNode } from './stub-node.ts'
 import { transport } from './transports.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 const RECEIPT = 'n=1, required=1, replied=1, hinted=0, durable=1, guarantee="linearizable", node="stub", ring=1'
 const UNKNOWN = problem(503, 'quorum-not-met', { outcome: 'unknown' })
 const UNMET = problem(412, 'precondition-failed')
@@ -116,7 +114,7 @@ test('a lock that is granted after its caller has gone is released', async () =>
     return done(201, 7)
   })
   await expect(bucket.lock('k', { signal: caller.signal })).rejects.toMatchObject({ code: 'aborted' })
-  await expect.poll(() => node.received.map(({ method }) => method), { timeout: 50_000 }).toEqual(['PUT', 'DELETE'])
+  await expect.poll(() => node.received.map(({ method }) => method)).toEqual(['PUT', 'DELETE'])
 })
 
 test('a lock waiter watches the holder’s value instead of reading it again', async () => {

@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { Keyv } from 'keyv'
 import { createStorage } from 'unstorage'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { MAIN, WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
@@ -17,10 +17,7 @@ import { type Bucket, type Client, connect, createClient, LockLostError } from '
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
 
-vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 })
-
 const timeout = '120s'
-const POLL = { timeout: 120_000 }
 let cluster: TestCluster
 let db: Client
 let atomic: Bucket<unknown>
@@ -62,7 +59,7 @@ function node(...args: string[]): Running {
     process: child,
     status: once(child, 'close').then(([status]: unknown[]) => status),
     async says(pattern) {
-      await expect.poll(() => output, POLL).toMatch(pattern)
+      await expect.poll(() => output).toMatch(pattern)
       return pattern.exec(output)?.[1] ?? ''
     },
   }
@@ -117,7 +114,7 @@ describe('calls', () => {
     await expect(later.create('key', 1)).rejects.toMatchObject(refusal)
     await expect(later.lock('key')).rejects.toMatchObject(refusal)
     await db.createBucket('later', { conflict: 'atomic' })
-    await expect.poll(() => later.create('key', 1), POLL).toBe(true)
+    await expect.poll(() => later.create('key', 1)).toBe(true)
   })
 })
 
@@ -177,9 +174,9 @@ describe('locks', () => {
 
   test('a lock renews itself, and notices that its key was taken', async () => {
     const lock = await atomic.lock('renewed', { ttl: '9s' })
-    await expect.poll(async () => (await atomic.getEntry('renewed')).revision, POLL).toBeGreaterThan(lock.fencingToken)
+    await expect.poll(async () => (await atomic.getEntry('renewed')).revision).toBeGreaterThan(lock.fencingToken)
     await atomic.set('renewed', 'taken')
-    await expect.poll((): unknown => lock.signal.reason, POLL).toBeInstanceOf(LockLostError)
+    await expect.poll((): unknown => lock.signal.reason).toBeInstanceOf(LockLostError)
     expect(await lock.release()).toBe(false)
     expect(await atomic.getEntry('renewed')).toMatchObject({ value: 'taken', expiresAt: null })
   })

@@ -132,7 +132,7 @@ test('getOrCompute replaces a stale value that it cannot decode', async () => {
   const { admin } = await serve()
   const cache = await admin.cache('b', { codec: numbers, settings: { staleWhileRevalidateSeconds: '1h' } })
   await admin.bucket('b').set('bad', 'x', { ttl: '20ms' })
-  await vi.waitUntil(async () => !(await cache.has('bad')), { interval: 10, timeout: 20_000 })
+  await vi.waitUntil(async () => !(await cache.has('bad')), { interval: 10 })
   expect([await cache.getOrCompute('bad', () => 7), await cache.get('bad')]).toEqual([7, 7])
 })
 

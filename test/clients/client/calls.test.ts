@@ -21,7 +21,7 @@ let db: Client
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 3, memory: true, args: ['--partitions', '32', ...SLOW_FAILURE_DETECTION] })
   db = await connect(cluster.urls[0], { timeout })
-}, 120_000)
+})
 
 afterAll(async () => {
   await db?.close()
@@ -46,7 +46,7 @@ async function withClients(count: number, run: (clients: Client[]) => Promise<un
   }
 }
 
-describe('overwriting', { timeout: 300_000 }, () => {
+describe('overwriting', () => {
   test('200 sequential sets of one key leave one value', async () => {
     const bucket = db.bucket<number>('plain')
     for (const index of range(200)) await bucket.set('sequential', index)
@@ -130,7 +130,7 @@ describe('overwriting', { timeout: 300_000 }, () => {
 })
 
 // A call goes into a batch if other calls for the same node are made in the same tick.
-describe.each(['alone', 'in a batch'])('a call %s', { timeout: 60_000 }, (mode) => {
+describe.each(['alone', 'in a batch'])('a call %s', (mode) => {
   const name = mode.replaceAll(' ', '-')
   async function via<T>(call: () => Promise<T>): Promise<T> {
     const others = mode === 'alone' ? [] : range(40).map((index) => db.bucket(name).get(`other-${index}`))
@@ -217,7 +217,7 @@ describe.each(['alone', 'in a batch'])('a call %s', { timeout: 60_000 }, (mode) 
     await via(() => bucket.set('past', 1, { expiresAt: Date.UTC(2020, 0) }))
     await via(() => bucket.set('default', 1))
     await via(() => bucket.set('lasting', 1, { ttl: null }))
-    await expect.poll(() => bucket.getMany(['brief', 'past']), { timeout: 30_000 }).toEqual([undefined, undefined])
+    await expect.poll(() => bucket.getMany(['brief', 'past'])).toEqual([undefined, undefined])
     expect((await bucket.getEntry('default')).expiresAt).toBeInstanceOf(Date)
     expect(await bucket.getEntry('lasting')).toMatchObject({ value: 1, expiresAt: null })
   })
@@ -239,7 +239,7 @@ describe.each(['alone', 'in a batch'])('a call %s', { timeout: 60_000 }, (mode) 
   })
 })
 
-describe('buckets', { timeout: 180_000 }, () => {
+describe('buckets', () => {
   test('creating a bucket twice is no error, unless a fixed setting differs', async () => {
     expect(await db.createBucket('prefs', { conflict: 'lww' })).toMatchObject({ conflict: 'lww', n: 3 })
     await db.createBucket('prefs', { conflict: 'lww' })
@@ -300,7 +300,7 @@ describe('buckets', { timeout: 180_000 }, () => {
   })
 })
 
-describe('values and closing', { timeout: 60_000 }, () => {
+describe('values and closing', () => {
   test('a codec of the user’s own is used, and a value that it cannot read is a DecodeError', async () => {
     const codec = { encode: (date: Date) => date.toISOString(), decode: (bytes: Uint8Array) => new Date(String(bytes)) }
     await db.bucket('codecs', { codec }).set('day', new Date(86_400_000))

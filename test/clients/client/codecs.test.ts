@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { brotliCompressSync, deflateRawSync, gunzipSync, gzipSync } from 'node:zlib'
 import { pack, unpack } from 'msgpackr'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import {
   type Bucket,
@@ -17,8 +17,6 @@ import {
   QuorateError,
 } from '../../../src/clients/client/index.ts'
 import { startCluster } from '../../../src/tools/testing/index.ts'
-
-vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 })
 
 const resources = new AsyncDisposableStack()
 let db: Client

@@ -7,7 +7,6 @@ import { type Dispatcher, H2CClient } from 'undici'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Client, type ClientOptions, createClient } from '../../../src/clients/client/index.ts'
 
-const patiently = { timeout: 20_000 }
 /** More than the flow-control window of a stream. */
 const LARGE = new Uint8Array(1 << 20)
 
@@ -60,24 +59,24 @@ test('a write that is aborted during its upload resets its stream, however the d
   const stop = new AbortController()
   const put = (key: string) => db.request('PUT', `/v1/kv/b/${key}`, { body: LARGE, signal: stop.signal })
   const results = Promise.allSettled(['a', 'b', 'c'].map(put))
-  await vi.waitFor(() => expect(stalled).toHaveLength(3), patiently)
+  await vi.waitFor(() => expect(stalled).toHaveLength(3))
   stop.abort()
   expect(await results).toMatchObject(Array(3).fill({ reason: { code: 'aborted', outcome: 'unknown' } }))
   const cancelled = Array(3).fill(constants.NGHTTP2_CANCEL)
-  await vi.waitFor(() => expect(stalled.map(({ rstCode }) => rstCode)).toEqual(cancelled), patiently)
+  await vi.waitFor(() => expect(stalled.map(({ rstCode }) => rstCode)).toEqual(cancelled))
 })
 
 test('a write that is answered during its upload leaves no stream open', async () => {
   const { url, stalled } = await stalledBalancer()
   const answer = open(url, h2cClient(url)).request('PUT', '/v1/kv/b/k', { body: LARGE })
-  await vi.waitFor(() => expect(stalled).toHaveLength(1), patiently)
+  await vi.waitFor(() => expect(stalled).toHaveLength(1))
   const [stream] = stalled as [ServerHttp2Stream]
   // Node's server resets an answered stream by itself, unless it has begun to read it.
   await once(stream, 'readable')
   stream.read(1)
   stream.respond({ ':status': 413 }, { endStream: true })
   expect((await answer).status).toBe(413)
-  await vi.waitFor(() => expect(stream.rstCode).toBe(constants.NGHTTP2_CANCEL), patiently)
+  await vi.waitFor(() => expect(stream.rstCode).toBe(constants.NGHTTP2_CANCEL))
 })
 
 test('calls succeed again after more uploads have timed out than a session has memory for', async () => {
@@ -87,7 +86,7 @@ test('calls succeed again after more uploads have timed out than a session has m
   // A write that times out before it is sent leaves nothing behind, so there are more than enough.
   const put = (key: number) => db.request('PUT', `/v1/kv/b/${key}`, { body: LARGE, timeout: 500 })
   await Promise.allSettled(Array.from({ length: 20 }, (_, key) => put(key)))
-  expect(await db.bucketSettings('b', patiently)).toMatchObject({ conflict: 'lww' })
+  expect(await db.bucketSettings('b')).toMatchObject({ conflict: 'lww' })
 })
 
 test("a request over HTTP/1.1 that is aborted does not reset the application's own stream", async () => {
@@ -101,7 +100,7 @@ test("a request over HTTP/1.1 that is aborted does not reset the application's o
   }
   const stop = new AbortController()
   const put = open(url, { dispatch }).request('PUT', '/v1/kv/b/k', { body: 'v', signal: stop.signal })
-  await vi.waitFor(() => expect(stalled).toHaveLength(1), patiently)
+  await vi.waitFor(() => expect(stalled).toHaveLength(1))
   stop.abort()
   await expect(put).rejects.toMatchObject({ code: 'aborted' })
   expect(own?.closed).toBe(false)

@@ -3,7 +3,7 @@
 
 import { createCache } from 'cache-manager'
 import Keyv from 'keyv'
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import {
   type Bucket,
@@ -14,8 +14,6 @@ import {
 } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-const SOON = { timeout: 60_000 }
 const FAIL_FAST = { failFast: true, timeout: '1h', warnings: false } as const
 const ALL = [0, 1, 2]
 let cluster: TestCluster
@@ -24,7 +22,7 @@ beforeAll(async () => {
   cluster = await startCluster({ nodes: 3, args: ['--partitions', '16'], timeoutMs: 180_000 })
   await using db = await connect(cluster.urls, { timeout: '60s' })
   await Promise.all([db.lww('lww'), db.cache('cache'), db.atomic('atomic'), db.counters('counter')])
-}, 200_000)
+})
 
 afterAll(() => cluster?.stop())
 
@@ -48,7 +46,7 @@ function signal(nodes: readonly number[], name: 'SIGSTOP' | 'SIGCONT'): void {
 
 async function untilWorking(handles: readonly Bucket<unknown>[]): Promise<void> {
   for (const handle of handles)
-    await expect.poll(() => handle.set('k', 1, { w: 'all', sloppy: false }), SOON).toHaveProperty('receipt')
+    await expect.poll(() => handle.set('k', 1, { w: 'all', sloppy: false })).toHaveProperty('receipt')
 }
 
 /** Many callers use every kind of write, and share the keys that invite contention. */

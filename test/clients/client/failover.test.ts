@@ -14,7 +14,7 @@ let cluster: TestCluster
 
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 3, args: ['--partitions', '16'], timeoutMs: 180_000 })
-}, 200_000)
+})
 
 afterAll(() => cluster?.stop())
 
@@ -37,7 +37,7 @@ test('calls fail over from a frozen node, and the writes that it reads later und
     const results = await Promise.all(buckets.map((bucket) => bucket.setMany(keys.map((key) => [key, value]))))
     return results.flat().map(({ receipt }) => receipt.node)
   }
-  await expect.poll(() => setAll(1), { timeout: 60_000 }).toContain('node-1')
+  await expect.poll(() => setAll(1)).toContain('node-1')
   const pid = cluster.node(1).pid!
   process.kill(pid, 'SIGSTOP')
   try {
@@ -49,9 +49,9 @@ test('calls fail over from a frozen node, and the writes that it reads later und
   // A call through the resumed node shows that it has read the older requests.
   await (await open({ discover: false }, cluster.node(1).url)).bucket('frozen').set('probe', 0, { w: 'all' })
   for (const bucket of buckets) expect(await bucket.getMany(keys, { r: 'all' })).toEqual(keys.map(() => 3))
-}, 180_000)
+})
 
-test('a first attempt that a killed node has stored alone brings back no value', { timeout: 180_000 }, async () => {
+test('a first attempt that a killed node has stored alone brings back no value', async () => {
   const db = await open()
   const bucket = await db.siblings<string>('stranded', { codec: 'text' })
   const lone = (await open({ discover: false }, cluster.node(1).url)).bucket<string>('stranded', { codec: 'text' })
@@ -70,7 +70,7 @@ test('a first attempt that a killed node has stored alone brings back no value',
   const stranded = 'new'.repeat(10_000)
   const sets = Promise.all(keys.map((key, at) => bucket.set(key, stranded, { context: entries[at]!.context })))
   const isStored = async (): Promise<boolean> => (await lone.getMany(keys, { r: 1 })).every((one) => one === stranded)
-  await expect.poll(isStored, { timeout: 60_000 }).toBe(true)
+  await expect.poll(isStored).toBe(true)
   await lone.set('flushes the log', '', { w: 1, context: null })
   await Promise.all([1, ...others].map((node) => cluster.kill(node)))
   await Promise.all(others.map((other) => cluster.restart(other)))
@@ -88,7 +88,7 @@ test('a first attempt that a killed node has stored alone brings back no value',
   ])
 })
 
-test('a set without a read quorum replaces what the client last saw', { timeout: 180_000 }, async () => {
+test('a set without a read quorum replaces what the client last saw', async () => {
   const bucket = (await open()).bucket<string>('split')
   await bucket.set('key', 'before', { w: 'all' })
   await cluster.partition([0], [1], [2])
@@ -154,7 +154,7 @@ if (IS_RELEASE)
       const moreCalls = async (): Promise<void> => {
         const from = calls
         fullSpeedUntil = from + CALLS / 7
-        await expect.poll(() => calls - from, { timeout: 120_000 }).toBeGreaterThan(CALLS / 10)
+        await expect.poll(() => calls - from).toBeGreaterThan(CALLS / 10)
       }
       try {
         for (const node of range(3)) {
@@ -168,7 +168,7 @@ if (IS_RELEASE)
         }
         await moreCalls()
         await cluster.addNode()
-        await expect.poll(() => coordinators.has('node-3'), { timeout: 120_000 }).toBe(true)
+        await expect.poll(() => coordinators.has('node-3')).toBe(true)
       } finally {
         isCalm = true
       }
@@ -201,4 +201,4 @@ test('with every node down a call fails and lists what it tried, and the client 
   const reading = bucket.get('survivor')
   await Promise.all(cluster.nodes.map((node) => cluster.restart(node)))
   expect(await reading).toBe(1)
-}, 300_000)
+})

@@ -29,7 +29,7 @@ test('the merge of the guide brings no removed item back, in any order', () => {
   }
 })
 
-test('the cart program prints what the guide shows, also on a second run', { timeout: 120_000 }, async () => {
+test('the cart program prints what the guide shows, also on a second run', async () => {
   await using cluster = await startCluster({ nodes: 1, memory: true })
   const program = PROGRAM.replaceAll(/(?<=connect\(')[^']+/g, cluster.urls[0])
   expect(program).toContain(cluster.urls[0])
@@ -40,7 +40,7 @@ test('the cart program prints what the guide shows, also on a second run', { tim
   }
 })
 
-test('the example of a cache starts and renders its page during an outage', { timeout: 120_000 }, async () => {
+test('the example of a cache starts and renders its page during an outage', async () => {
   await using cluster = await startCluster({ nodes: 1, memory: true })
   await cluster.kill(0)
   const [, example = ''] = /```ts\n(.*?)```/s.exec(readFileSync(`${ROOT}/docs/guides/caching.md`, 'utf8')) ?? []

@@ -8,9 +8,6 @@ import { clock } from '../../../src/clients/client/time.ts'
 import { type Fence, parseFence } from '../../../src/core/at-most-once/fence.ts'
 import { type Answer, problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
 
-vi.setConfig({ testTimeout: 120_000 })
-const patiently = { timeout: 50_000 }
-
 const DONE = success(200, 'c', { value: 1 }, 'linearizable')
 const STORED = success(204, 'c')
 const ageOf = ({ headers }: Received): number => Number(headers['quorate-retry-age'] ?? 0)
@@ -88,7 +85,7 @@ test('a write whose retry is refused keeps its key, and takes the result of its 
   )
   const thaw = freeze()
   const calls = Promise.all([bucket.increment('k'), bucket.delete('k')])
-  await expect.poll(() => writesAt(second).length, patiently).toBeGreaterThan(0)
+  await expect.poll(() => writesAt(second).length).toBeGreaterThan(0)
   for (const key of ['x', 'y']) await bucket.get(key)
   expect(writesAt(second)).toHaveLength(1)
   thaw()
@@ -271,7 +268,7 @@ describe('a plain write', () => {
     const { bucket, second, freeze } = await members(answer, FEATURES, SETTINGS)
     const thaw = freeze()
     const settled = Promise.allSettled([bucket.set('k', LARGE)])
-    await expect.poll(() => writesAt(second).length, patiently).toBe(1)
+    await expect.poll(() => writesAt(second).length).toBe(1)
     thaw()
     expect(await settled).toMatchObject([{ status }])
   })

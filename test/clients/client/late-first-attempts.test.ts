@@ -8,9 +8,6 @@ import { type RecordingProxy, recordingProxy } from '../../helpers/recording-pro
 import { startNode, StoppedClock, type TestNode } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
 
-vi.setConfig({ testTimeout: 120_000 })
-const patiently = { timeout: 50_000 }
-
 /** `db` takes two proxies of the node for two members. `other` is another client. */
 async function clientsOf(node: TestNode): Promise<{ db: Client; other: Client; proxy: RecordingProxy }> {
   const { port, admin: other } = await serve('siblings', node)
@@ -50,7 +47,7 @@ test.for(Object.keys(DROPS).flatMap((drop) => [[1, drop] as const, [6, drop] as 
     expect(await values()).toEqual(keys.map(() => 1))
     // Later writes may be hedged again.
     const claimedAge = (): Promise<unknown> => bucket.set('key-0', 0).then(() => node.asked[0])
-    await expect.poll(claimedAge, patiently).toHaveProperty('retryAgeMs')
+    await expect.poll(claimedAge).toHaveProperty('retryAgeMs')
   },
 )
 

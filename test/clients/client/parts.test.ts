@@ -1,14 +1,12 @@
 // The client's pure parts: the ring, the context memory and the estimate of a node's clock.
 
 import * as fc from 'fast-check'
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { ContextMemory } from '../../../src/clients/client/session/context-memory.ts'
 import { keyId } from '../../../src/clients/client/operations.ts'
 import { NodeClock } from '../../../src/clients/client/requests/node-clock.ts'
 import { ringOf } from '../../../src/clients/client/routing/client-ring.ts'
 import { keyHash, partitionOfHash } from '../../../src/core/ring/key-hash.ts'
-
-vi.setConfig({ testTimeout: 60_000 })
 
 test.each([1, 2, 1024, 65_536])('with %i partitions the client places a key where the server does', async (count) => {
   const members = Array.from({ length: count }, (_, index) => ({ name: String(index) }))

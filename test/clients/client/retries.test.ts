@@ -17,8 +17,6 @@ import { clock } from '../../../src/clients/client/time.ts'
 import { problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 function open(nodes: StubNode | StubNode[], options: ClientOptions = {}): Client {
   const urls = [nodes].flat().map(({ url }) => url)
   const db = createClient(urls, { timeout: '50s', discover: false, ...transport(), ...options })
@@ -31,7 +29,7 @@ const bucketAt = (nodes: StubNode | StubNode[], options?: ClientOptions): Bucket
 const sent = ({ received }: StubNode): string[] =>
   received.map(({ method, headers }) => `${method} ${String(headers['quorate-context'] ?? 'none')}`)
 const until = async (condition: () => boolean): Promise<void> => {
-  await expect.poll(condition, { timeout: 30_000 }).toBe(true)
+  await expect.poll(condition).toBe(true)
 }
 const noReadQuorum = problem(503, 'quorum-not-met', { operation: 'read', outcome: 'not-applied' })
 
@@ -180,7 +178,7 @@ describe('retries', () => {
     const bucket = bucketAt(node)
     const hanging = new AbortController()
     void bucket.getMany('abcdefghij'.split(''), { signal: hanging.signal }).catch(() => null)
-    await expect.poll(() => node.received.length, { timeout: 30_000 }).toBe(1)
+    await expect.poll(() => node.received.length).toBe(1)
     expect(await bucket.get('x')).toBe('x')
     hanging.abort()
   })

@@ -10,9 +10,6 @@ import { Silence } from '../../../src/support/silence.ts'
 import { type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
 
-vi.setConfig({ testTimeout: 120_000 })
-const patiently = { timeout: 50_000 }
-
 const threeNodes = (): Promise<StubNode[]> => Promise.all([0, 1, 2].map(() => stubNode(success(200, 'c', 1))))
 const putsOf = ({ received }: StubNode) => received.filter(({ method }) => method === 'PUT')
 
@@ -34,9 +31,9 @@ test('calls spread over the other nodes while one answers late', async () => {
   const nodes = await threeNodes()
   const used = await clientOf(nodes, { discover: false })
   nodes[0]!.delayMs = 400
-  await expect.poll(used, patiently).toEqual([false, true, true])
+  await expect.poll(used).toEqual([false, true, true])
   nodes[0]!.delayMs = 0
-  await expect.poll(used, patiently).toEqual([true, true, true])
+  await expect.poll(used).toEqual([true, true, true])
 })
 
 test('calls avoid a member that the cluster reports as slow, unless no other serves', async () => {
@@ -54,13 +51,13 @@ test('calls avoid a member that the cluster reports as slow, unless no other ser
   }
   report(nodes[0])
   const used = await clientOf(nodes, {})
-  await expect.poll(used, patiently).toEqual([false, true])
+  await expect.poll(used).toEqual([false, true])
   isDown = true
   expect((await used())[0]).toBe(true)
   isDown = false
-  await expect.poll(used, patiently).toEqual([false, true])
+  await expect.poll(used).toEqual([false, true])
   report(undefined)
-  await expect.poll(used, patiently).toEqual([true, true])
+  await expect.poll(used).toEqual([true, true])
 })
 
 /** A client that has used all the nodes, and takes them in turn. */
@@ -81,21 +78,21 @@ test('reads and new writes pass over a frozen node, but a write that it has is n
   // Only the node that gets the write stays frozen.
   const thaws = new Map(nodes.map((node) => [node, node.freeze()]))
   const sent = bucket.set('sent', 1)
-  const frozen = await vi.waitUntil(() => nodes.find((node) => putsOf(node).length > 0), patiently)
+  const frozen = await vi.waitUntil(() => nodes.find((node) => putsOf(node).length > 0))
   for (const [node, thaw] of thaws) if (node !== frozen) thaw()
   const readsAtFrozen = async (): Promise<number> => {
     const before = frozen.received.length
     for (const _node of nodes) expect(await bucket.get('k')).toBe(1)
     return frozen.received.length - before
   }
-  await expect.poll(readsAtFrozen, patiently).toBe(0)
+  await expect.poll(readsAtFrozen).toBe(0)
   for (const key of ['a', 'b', 'c']) await bucket.set(key, 1)
   thaws.get(frozen)!()
   await sent
   expect(putsOf(frozen)).toHaveLength(1)
   expect(nodes.flatMap(putsOf)).toHaveLength(4)
   frozen.received.length = 0
-  await expect.poll(() => bucket.get('k').then(() => frozen.received.length), patiently).toBeGreaterThan(0)
+  await expect.poll(() => bucket.get('k').then(() => frozen.received.length)).toBeGreaterThan(0)
 })
 
 test.for([
@@ -117,7 +114,7 @@ test.for([
   )
   onTestFinished(() => db.close())
   const bucket = db.bucket('b')
-  await expect.poll(async () => [await bucket.get('k'), await bucket.get('k')], patiently).toEqual([0, 0])
+  await expect.poll(async () => [await bucket.get('k'), await bucket.get('k')]).toEqual([0, 0])
   const thaw = nodes[0]!.freeze()
   const early = bucket.get('early')
   // One of these meets the frozen node, and returns once that counts as silent.
@@ -134,7 +131,7 @@ test('a hedged read takes the answer of its first node if that comes first', asy
   const thaws = nodes.map((node) => node.freeze())
   const reading = bucket.get('k')
   const counts = (): number[] => nodes.map(({ received }) => received.length)
-  await expect.poll(counts, patiently).toEqual([1, 1])
+  await expect.poll(counts).toEqual([1, 1])
   const first = nodes[0]!.received[0]!.at < nodes[1]!.received[0]!.at ? 0 : 1
   thaws[first]!()
   expect(await reading).toBe(first)
@@ -167,7 +164,7 @@ test.for([
   silence.listeners.add(onSilence)
   silence.expect(performance.now())
   isPending = true
-  await expect.poll(() => probes, patiently).toBeGreaterThan(2)
+  await expect.poll(() => probes).toBeGreaterThan(2)
   isPending = false
   expect(onSilence).not.toHaveBeenCalled()
 })
@@ -184,7 +181,7 @@ test('after a burst, one read in twenty is hedged at most, unless the node stays
   expect(await hedgedOf(2500)).toBe(2000)
   expect(await hedgedOf(210)).toBe(10)
   expect(endpoint.silence.listeners.size).toBe(0)
-  await expect.poll(() => hedgedOf(100), patiently).toBe(100)
+  await expect.poll(() => hedgedOf(100)).toBe(100)
 })
 
 test('occasional late calls start no probing, however many of them overlap', () => {
@@ -198,7 +195,7 @@ test('a node is slow before its stalled probe returns', async () => {
   const latency = new LatencyTracker()
   latency.note(0, performance.now())
   void latency.runProbes(() => [new Promise(() => {}), Promise.resolve(1)])
-  await expect.poll(() => latency.isSlow, patiently).toBe(true)
+  await expect.poll(() => latency.isSlow).toBe(true)
 })
 
 test('a node that is as late as the others is not slow, and its usual time starts no further probing', async () => {

@@ -11,7 +11,6 @@ import { fingerprintOf } from '../../../src/clients/client/routing/probes.ts'
 import { issue, type KeyPair, newAuthority } from '../../../scripts/harness/certificates.ts'
 
 const IDENTITY = { id: 'cluster', clusterFingerprint: fingerprintOf('cluster') }
-const patiently = { timeout: 20_000 }
 let authority: KeyPair
 beforeAll(async () => {
   authority = await newAuthority()
@@ -43,7 +42,7 @@ async function halfMoved(pair: KeyPair) {
 }
 
 function open(url: string, options: ClientOptions = {}) {
-  const db = createClient(url, { ca: authority.cert, ...patiently, ...options })
+  const db = createClient(url, { ca: authority.cert, timeout: '20s', ...options })
   onTestFinished(() => db.close())
   return async (node: string): Promise<string> => (await db.request('GET', '/healthz', { node })).url
 }
@@ -52,8 +51,8 @@ test('a client with a plain URL follows a member to HTTPS, and keeps the members
   const { seed, plain, moved, asked } = await halfMoved(await issue(authority))
   const urlOf = open(seed)
   // The client has read the member list through HTTPS once this succeeds.
-  await vi.waitFor(async () => expect(await urlOf('moved')).toBe(moved), patiently)
-  await vi.waitFor(async () => expect(await urlOf('plain')).toBe(plain), patiently)
+  await vi.waitFor(async () => expect(await urlOf('moved')).toBe(moved))
+  await vi.waitFor(async () => expect(await urlOf('plain')).toBe(plain))
   expect(asked.handshakes).toBe(0)
 })
 

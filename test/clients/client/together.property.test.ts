@@ -179,7 +179,7 @@ const transaction: fc.Arbitrary<Caller> = fc
   }))
 
 describe('together equals alone', () => {
-  test('for transactions on busy keys', { timeout: 180_000 }, async () => {
+  test('for transactions on busy keys', async () => {
     expect(await compare(transaction)).toBeGreaterThan(2)
   })
 
@@ -337,7 +337,7 @@ const codeOf = (error: QuorateError): string => error.code ?? expect.unreachable
 describe('calls on a busy key', () => {
   const OPENERS = Object.keys(KEY_CALLS) as Opener[]
 
-  test.for(OPENERS)('equal the same calls alone, in %s', { timeout: 180_000 }, async (opener) => {
+  test.for(OPENERS)('equal the same calls alone, in %s', async (opener) => {
     const { clock, proxy, together, alone } = await startBusy(opener)
     const rarely = <T>(usual: T, ...others: T[]) =>
       fc.oneof({ arbitrary: fc.constant(usual), weight: 6 }, fc.constantFrom(...others))

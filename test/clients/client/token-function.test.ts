@@ -17,7 +17,7 @@ import { startNode } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
 import { problem, RECEIPT, type Received, stubNode, success } from './stub-node.ts'
 
-const POLL = { timeout: 20_000, interval: 5 }
+const OFTEN = { interval: 5 }
 const KEYS = Array.from({ length: 40 }, (_, at) => `key-${at}`)
 const REFUSED = problem(401, 'unauthenticated')
 
@@ -126,7 +126,7 @@ test('a late 401 of the old token does not call the function again', async () =>
   const db = clientOf([slow.url, quick.url], token)
   const thaw = slow.freeze()
   const late = db.request('PUT', '/v1/kv/b/k', { node: slow.url })
-  await vi.waitUntil(() => slow.received.length, POLL)
+  await vi.waitUntil(() => slow.received.length, OFTEN)
   await db.request('PUT', '/v1/kv/b/k', { node: quick.url })
   thaw()
   expect(await late).toMatchObject({ status: 200 })
@@ -178,12 +178,12 @@ test('a watch, a feed, a lock and its waiter outlast many rotations and a failur
   }
   const waiting = Promise.all([watch.next(), firstChange(), bucket.lock('lock')])
   for (const round of [1, 2, 3, 4, 5]) {
-    await vi.waitUntil(() => polls() >= 3 * round, POLL)
+    await vi.waitUntil(() => polls() >= 3 * round, OFTEN)
     expect(onError).not.toHaveBeenCalled()
     if (round === 5) token.mockRejectedValue(new Error('the vault is down'))
     rotate()
   }
-  await vi.waitUntil(() => onError.mock.calls.length >= 2, POLL)
+  await vi.waitUntil(() => onError.mock.calls.length >= 2, OFTEN)
   token.mockReset()
   await admin.bucket('b').set('k', 7)
   expect(await lock.release()).toBe(true)
@@ -201,7 +201,7 @@ describe('a waiter for a lock, without a timeout of its own', () => {
       .bucket('b')
       .lock('lock')
       .catch((error: unknown) => error)
-    await vi.waitUntil(() => polls() > 0, POLL)
+    await vi.waitUntil(() => polls() > 0, OFTEN)
     token.mockRejectedValue(cause)
     rotate()
     return { held, waiting, token }
@@ -209,7 +209,7 @@ describe('a waiter for a lock, without a timeout of its own', () => {
 
   test('outlasts several failures of the function', async () => {
     const { held, waiting, token } = await waitingWithoutToken({})
-    await Promise.race([waiting, vi.waitUntil(() => token.mock.calls.length > 5, POLL)])
+    await Promise.race([waiting, vi.waitUntil(() => token.mock.calls.length > 5, OFTEN)])
     token.mockReset()
     await held.release()
     expect(await waiting).toMatchObject({ key: 'lock' })

@@ -15,8 +15,6 @@ import { startNode, StoppedClock } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
 import { type Answer, problem, RECEIPT, stubNode, success } from './stub-node.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 type Tx = Transaction<number>
 type Body = (tx: Tx) => unknown
 type Caller = Body | readonly [Body, TransactionOptions, Bucket<number>?]

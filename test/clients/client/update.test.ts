@@ -5,8 +5,6 @@ import { type Bucket, type BucketOptions, createClient } from '../../../src/clie
 import { serve } from './served-node.ts'
 import { type Answer, problem, type StubNode, stubNode, success } from './stub-node.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 const next = (count = 0): number => count + 1
 
 test.for(['siblings', 'lww', 'cache'] as const)('concurrent updates all count in %s', async (mode) => {

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { EpochModel } from './epoch-model.ts'
 import { firstFailure } from './random-histories.ts'
 
-test('actors are retired without losing a write, despite late messages and lost disks', { timeout: 60_000 }, () => {
+test('actors are retired without losing a write, despite late messages and lost disks', () => {
   const least = { writes: 1000, epochs: 5000, losses: 100, late: 50 }
   const totals = { writes: 0, epochs: 0, losses: 0, late: 0 }
   const names = ['writes', 'epochs', 'losses', 'late'] as const
@@ -26,6 +26,6 @@ test.each([
   'late client writes are accepted',
   'actors are retired one epoch early',
   'a restored disk retires actors without a sync',
-] as const)('the model detects data loss if %s', { timeout: 60_000 }, (mutant) => {
+] as const)('the model detects data loss if %s', (mutant) => {
   expect(firstFailure((below) => new EpochModel(below, mutant), { seeds: 500 })?.why).toMatch(/gives up|lost/)
 })

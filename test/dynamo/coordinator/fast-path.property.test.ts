@@ -109,7 +109,7 @@ function endsOf(results: readonly Played[]): string[] {
   return [...new Set(results.map(({ outcome }) => `${outcome.type} ${outcome.receipt.guarantee}`))]
 }
 
-test('a read that begins on the fast path ends like a full round', { timeout: 120_000 }, async () => {
+test('a read that begins on the fast path ends like a full round', async () => {
   const results: Played[] = []
   await fc.assert(
     fc.property(script, fc.boolean(), async (given, isPipelined) => {
@@ -131,33 +131,29 @@ test('a read of all replicas repairs a stale one after its hand-over, even if an
   expect((await playEveryWay(given, { method: 'get', options: OPTIONS }, false)).tookFastPath).toBe(true)
 })
 
-test(
-  'a write that reads first ends the same after the fast path, in batches and alone',
-  { timeout: 120_000 },
-  async () => {
-    const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
-    const extras = fc.constantFrom(
-      { context: 'latest' as const },
-      { precondition: { type: 'none' } as const },
-      { idempotencyKey: 'once' },
-    )
-    const results: Played[] = []
-    await fc.assert(
-      fc.property(script, extras, async (given, extra) => {
-        const settings = { ...given.settings, conflict: 'siblings' as const }
-        const options = { ...OPTIONS, content, ...extra }
-        results.push(await playEveryWay({ ...given, settings }, { method: 'put', options }, false))
-      }),
-      { numRuns: RUNS },
-    )
-    expect(endsOf(results)).toEqual(expect.arrayContaining(['stored strict', 'precondition-failed strict']))
-  },
-)
+test('a write that reads first ends the same after the fast path, in batches and alone', async () => {
+  const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
+  const extras = fc.constantFrom(
+    { context: 'latest' as const },
+    { precondition: { type: 'none' } as const },
+    { idempotencyKey: 'once' },
+  )
+  const results: Played[] = []
+  await fc.assert(
+    fc.property(script, extras, async (given, extra) => {
+      const settings = { ...given.settings, conflict: 'siblings' as const }
+      const options = { ...OPTIONS, content, ...extra }
+      results.push(await playEveryWay({ ...given, settings }, { method: 'put', options }, false))
+    }),
+    { numRuns: RUNS },
+  )
+  expect(endsOf(results)).toEqual(expect.arrayContaining(['stored strict', 'precondition-failed strict']))
+})
 
 test.for([
   ['delete', 'deleted strict'],
   ['touch', 'touched strict'],
-] as const)('a %s ends the same after the fast path', { timeout: 120_000 }, async ([method, end]) => {
+] as const)('a %s ends the same after the fast path', async ([method, end]) => {
   const results: Played[] = []
   await fc.assert(
     fc.property(script, async (given) => {
@@ -168,7 +164,7 @@ test.for([
   expect(endsOf(results)).toContain(end)
 })
 
-test('a write ends the same in batches and alone', { timeout: 120_000 }, async () => {
+test('a write ends the same in batches and alone', async () => {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
   const contexts = WRITES.map(({ seen, versions }) => ({ ...EMPTY_CONTEXT, seen, timestamp: versions[0]!.timestamp }))
   const extras = fc.record({ context: fc.constantFrom(...contexts), ttlMs: fc.constant(3000) }, { requiredKeys: [] })

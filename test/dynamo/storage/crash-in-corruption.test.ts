@@ -2,7 +2,7 @@
 // called, every start must report the corruption again. Nothing recovered or written since may be lost, quarantine must
 // still succeed afterwards, and the corrupt files must be kept. Only a release run tries every crash.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { contentOf, differenceOf } from '../../../scripts/simulator/crash-points/content.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { CrashDisk } from './crash-disk.ts'
@@ -10,6 +10,9 @@ import { type Directory, limitsOf, makeDirectory, type Plan, PLANS } from './dir
 import { openStorage } from './fixture.ts'
 import { changedBytes, files, type DiskFault, truncations } from './disk-faults.ts'
 import { sampleOf } from './sample.ts'
+
+// One sweep computes for up to a minute on a fast machine.
+vi.setConfig({ testTimeout: 900_000 })
 
 const DISK_FAULTS_EACH = 4
 const CRASH_EFFECTS = ['killed', 'all lost', 'chance'] as const
@@ -101,7 +104,7 @@ const LAYOUTS = PLANS.filter(
   ({ name, close, ranges }) => !name.startsWith('only a log') && (!close || ranges === 'restored'),
 )
 
-test.each(LAYOUTS)('$name', { timeout: 120_000 }, async (plan) => {
+test.each(LAYOUTS)('$name', async (plan) => {
   const [directory, other] = [await makeDirectory(plan, 1), await makeDirectory(plan, 2)]
   const wrong: string[] = []
   let crashes = 0

@@ -94,7 +94,7 @@ const CRASH_EFFECTS = [
 ].slice(0, IS_RELEASE ? undefined : 1)
 
 describe.each(Object.entries(RUNS))('%s', (_, begin) => {
-  test.each(CRASH_EFFECTS)('one start crashes (%s), then the next one (%s)', { timeout: 120_000 }, async (...hows) => {
+  test.each(CRASH_EFFECTS)('one start crashes (%s), then the next one (%s)', async (...hows) => {
     let deaths = 0
     for (let [first, isOver] = [1, false]; !isOver; first++) {
       for (let [second, isLast] = [1, false]; !isLast; second++) {

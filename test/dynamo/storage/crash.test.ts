@@ -99,7 +99,7 @@ describe('crashes', () => {
     }
     expect(totals.checkpoints).toBeGreaterThan(60)
     expect(totals.torn).toBeGreaterThan(0)
-  }, 120_000)
+  })
 
   it.each(['killed', 'power cut, all lost', 'power cut 1', 'power cut 2', 'power cut 3'])(
     'at any operation of a small history: %s',

@@ -2,12 +2,15 @@
 // data silently or throw an unexpected error, and the storage must keep working afterwards. `disk-faults.ts` generates
 // the faults, and `disk-fault-checker.ts` defines the allowed outcomes. Only a release run tries them all.
 
-import { afterAll, describe, expect, test } from 'vitest'
+import { afterAll, describe, expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { type Directory, makeDirectory, PLANS, type Plan } from './directories.ts'
 import { DiskFaultChecker, type Outcome } from './disk-fault-checker.ts'
 import { changedBytes, files, type DiskFault, isCheckpoint, isWal, pairs, truncations } from './disk-faults.ts'
 import { sampleOf } from './sample.ts'
+
+// One sweep computes for up to a minute on a fast machine.
+vi.setConfig({ testTimeout: 900_000 })
 
 const PAIRS = 150
 
@@ -45,22 +48,22 @@ describe.each(PLANS)('$name', (plan) => {
     expect(await new DiskFaultChecker(directory).judge(unaffected, true)).toEqual({ outcome: 'exact', wrong: [] })
   })
 
-  test('every byte changed', { timeout: 120_000 }, async () => {
+  test('every byte changed', async () => {
     const directory = await makeDirectory(plan)
     await checkAll(directory, changedBytes(directory), 12)
   })
 
-  test('every file truncated at every offset', { timeout: 120_000 }, async () => {
+  test('every file truncated at every offset', async () => {
     const directory = await makeDirectory(plan)
     await checkAll(directory, truncations(directory), 12)
   })
 
-  test('files missing, swapped, copied, rolled back, restored, foreign or extended', { timeout: 120_000 }, async () => {
+  test('files missing, swapped, copied, rolled back, restored, foreign or extended', async () => {
     const [directory, other] = await twoDirectories(plan)
     await checkAll(directory, files(directory, other), 1)
   })
 
-  test('random pairs of faults', { timeout: 120_000 }, async () => {
+  test('random pairs of faults', async () => {
     const directory = await makeDirectory(plan)
     await checkAll(directory, pairs(directory, new SeededRandom(`pairs of ${plan.name}`), PAIRS), 1)
   })

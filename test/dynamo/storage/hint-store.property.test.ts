@@ -194,7 +194,7 @@ class Play {
   }
 }
 
-test('the hint store matches a map model', { timeout: 60_000 }, async () => {
+test('the hint store matches a map model', async () => {
   await fc.assert(
     fc.property(fc.array(step, { maxLength: 30, size: 'max' }), async (steps) => {
       const disk = new CrashDisk()

@@ -95,7 +95,7 @@ describe('leftover files', () => {
     expect(await spareIn(after, contentOf(storage))).toEqual([old])
   })
 
-  test.each(CRASH_EFFECTS)('are removed after a crash at any operation: %s', { timeout: 120_000 }, async (how) => {
+  test.each(CRASH_EFFECTS)('are removed after a crash at any operation: %s', async (how) => {
     const image = await begun()
     const whole = CrashDisk.of(image)
     await work(whole, true)

@@ -92,7 +92,7 @@ describe('with many checkpoint ranges, recovery', () => {
     const unaffected = await openStorage(CrashDisk.of(image))
     expect(unaffected.recovery.corrupted).toEqual([])
     expect(contentOf(unaffected)).toBe(content)
-  }, 60_000)
+  })
 
   it('yields the same state after a crash at any point of quarantineDone', async () => {
     const { disk, storage } = await filled()

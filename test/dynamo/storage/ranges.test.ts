@@ -90,7 +90,7 @@ describe('checkpoint ranges', () => {
       { numRuns: 120 },
     )
     expect(files).toBeGreaterThan(4)
-  }, 120_000)
+  })
 
   it('are replaced one at a time, which frees the WAL', async () => {
     const { disk, storage } = await filled()

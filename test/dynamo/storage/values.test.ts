@@ -20,7 +20,7 @@ const FAST = {
 const PARTITION = 19
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at)
 const bytesOf = (key: number, version: number, length = 1000): Buffer => Buffer.alloc(length, `${key}/${version} `)
-const eventually = (check: () => void): Promise<void> => vi.waitFor(check, { timeout: 20_000, interval: 5 })
+const eventually = (check: () => void): Promise<void> => vi.waitFor(check, { interval: 5 })
 
 let counter = 0
 
@@ -60,7 +60,7 @@ const fileBytes = (disk: CrashDisk): number =>
   valueFiles(disk).reduce((sum, name) => sum + disk.names.get(name).size, 0)
 const formatOf = (disk: CrashDisk): number => Buffer.from(disk.image().get('manifest')).readUInt32LE(8)
 
-describe('values on disk', { timeout: 60_000 }, () => {
+describe('values on disk', () => {
   it('stay in memory, and in format 5, while they fit', async () => {
     const disk = new CrashDisk()
     const { storage, put } = await open(disk, 'auto', { bytesMax: 1 << 20 })

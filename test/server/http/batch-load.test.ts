@@ -11,7 +11,6 @@ import { exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 
 const MIB = 2 ** 20
-const SOON = { timeout: 20_000 }
 
 let node: TestNode
 let gate: PromiseWithResolvers<void>
@@ -93,18 +92,18 @@ test('a small value still fits after large ones that did not', async () => {
 test('clients that do not read hold no more than the budget, and small batches are still served', async () => {
   await start({ responseBytesMax: 20 * MIB })
   for (let client = 0; client < 8; client++) abandon(gets('large', 15))
-  await expect.poll(metrics, SOON).toContain('_count{method="POST",route="/v1/batch",class="2xx"} 8')
+  await expect.poll(metrics).toContain('_count{method="POST",route="/v1/batch",class="2xx"} 8')
   // The kernel may have taken the smaller responses, but not the 15 MiB of the first.
   expect((await batch(gets('large', 6))).at(-1)).toMatchObject({ code: 'result-too-large' })
   expect(await batch([get('small')])).toMatchObject([{ status: 200 }])
   for (const socket of sockets) socket.destroy()
-  await expect.poll(async () => (await batch(gets('large', 6))).at(-1)?.status, SOON).toBe(200)
+  await expect.poll(async () => (await batch(gets('large', 6))).at(-1)?.status).toBe(200)
 })
 
 test('batches share a bounded number of running operations, and slow ones stop no other batch', async () => {
   await start()
   const slow = Array.from({ length: 8 }, () => batch(gets('slow', 200)))
-  await expect.poll(() => node.asked.length, SOON).toBe(256 + 8)
+  await expect.poll(() => node.asked.length).toBe(256 + 8)
   expect(await batch(gets('none', 50))).toHaveLength(50)
   expect(node.asked.length).toBe(256 + 8 + 50)
   gate.resolve()
@@ -115,7 +114,7 @@ test('an operation waits for the one before it on its key, and for no other', as
   await start()
   const put = (key: string): object => ({ op: 'put', bucket: 'b', key, text: 'v' })
   const results = batch([get('slow'), put('slow'), put('other')])
-  await expect.poll(() => node.asked, SOON).toMatchObject([{ key: 'other' }, { key: 'slow' }])
+  await expect.poll(() => node.asked).toMatchObject([{ key: 'other' }, { key: 'slow' }])
   gate.resolve()
   expect(await results).toMatchObject([{ status: 404 }, { status: 201 }, { status: 201 }])
 })
@@ -123,20 +122,20 @@ test('an operation waits for the one before it on its key, and for no other', as
 test('operations that have not started when the connection breaks are not carried out', async () => {
   await start()
   const socket = abandon([get('slow'), get('slow')])
-  await expect.poll(() => node.asked.length, SOON).toBe(1)
+  await expect.poll(() => node.asked.length).toBe(1)
   socket.resetAndDestroy()
-  expect(await server.finish(SOON.timeout)).toBe(true)
+  expect(await server.finish(20_000)).toBe(true)
   gate.resolve()
-  await expect.poll(metrics, SOON).toContain('{op="get",class="4xx"} 1')
+  await expect.poll(metrics).toContain('{op="get",class="4xx"} 1')
   expect(node.asked.length).toBe(1)
 })
 
 test('a draining node finishes a batch that has arrived, and refuses a later one', async () => {
   await start()
   const early = batch([get('slow'), get('slow')])
-  await expect.poll(() => node.asked.length, SOON).toBe(1)
+  await expect.poll(() => node.asked.length).toBe(1)
   node.lifecycle.finish()
-  const finished = server.finish(SOON.timeout)
+  const finished = server.finish(20_000)
   expect((await post([get('small')])).status).toBe(503)
   gate.resolve()
   expect(await early).toMatchObject([{ status: 404 }, { status: 404 }])
@@ -160,7 +159,7 @@ test.each([
     await start()
     await post([get('small')], { priority: earlier })
     const response = post(gets('slow', 40), { priority })
-    await vi.waitFor(() => expect(node.coordinator.get).toHaveBeenCalledTimes(1 + started), SOON)
+    await vi.waitFor(() => expect(node.coordinator.get).toHaveBeenCalledTimes(1 + started))
     gate.resolve()
     expect(await (await response).json()).toMatchObject({
       results: Array.from({ length: 40 }, () => ({ status: 404 })),

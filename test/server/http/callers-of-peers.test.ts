@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { createHttpServer } from '../../../src/server/http/server.ts'
 import { startCluster } from './in-memory-node.ts'
 
-const SOON = { timeout: 20_000, interval: 1 }
+const OFTEN = { interval: 1 }
 
 test('a node knows of the callers of a peer while they go on, but not of those with a low priority', async () => {
   const [busy, idle] = await startCluster()
@@ -17,7 +17,7 @@ test('a node knows of the callers of a peer while they go on, but not of those w
     return idle.hasPeerWithCallers
   }
   for (let i = 0; i < 20; i++) expect(await isNoticed('u=7')).toBe(false)
-  await expect.poll(() => isNoticed('u=3'), SOON).toBe(true)
+  await expect.poll(() => isNoticed('u=3'), OFTEN).toBe(true)
   expect(busy.hasPeerWithCallers).toBe(false)
-  await expect.poll(() => idle.hasPeerWithCallers, SOON).toBe(false)
+  await expect.poll(() => idle.hasPeerWithCallers, OFTEN).toBe(false)
 })

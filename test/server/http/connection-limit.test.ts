@@ -6,7 +6,6 @@ import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
-const SOON = { timeout: 10_000 }
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`
 
 let node: TestNode
@@ -18,7 +17,7 @@ beforeEach(async () => {
   node = await startNode()
   server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits: { connectionsMax: 2 } })
   admitted = await Promise.all([1, 2].map(() => rawClient(server.port, get('/readyz'), sockets)))
-  await vi.waitUntil(() => admitted.every(({ text }) => isWhole(text())), SOON)
+  await vi.waitUntil(() => admitted.every(({ text }) => isWhole(text())))
 })
 afterEach(async () => {
   for (const socket of sockets.splice(0)) socket.destroy()
@@ -37,9 +36,9 @@ test('a connection beyond the limit gets one 503 and is closed, and its requests
 
 test('admitted connections are still served, and closing one frees a slot', async () => {
   admitted[0]?.socket.write(get('/v1/kv/b/k'))
-  await expect.poll(() => admitted[0]?.text(), SOON).toContain('HTTP/1.1 404')
+  await expect.poll(() => admitted[0]?.text()).toContain('HTTP/1.1 404')
   admitted[1]?.socket.destroy()
-  await expect.poll(async () => statusOf(await exchange(server.port, get('/readyz'), isWhole)), SOON).toBe(200)
+  await expect.poll(async () => statusOf(await exchange(server.port, get('/readyz'), isWhole))).toBe(200)
 })
 
 test('silent surplus connections are bounded in number and time, and do not keep a liveness probe out', async () => {

@@ -22,7 +22,7 @@ const body = fc.oneof(
   fc.json({ maxDepth: 3 }).map((text) => Buffer.from(text)),
   fc.constant(Buffer.alloc(3000)),
 )
-test('thousands of random requests get well-formed responses', { timeout: 120_000 }, async () => {
+test('thousands of random requests get well-formed responses', async () => {
   const statuses = new Map<number, number>()
   await fc.assert(
     fc.property(

@@ -25,7 +25,7 @@ export interface TestNode extends QuorateNode {
 type CleanUp = (stop: () => Promise<void>) => void
 
 const ANY_PORT = '127.0.0.1:0'
-const POLLING = { interval: 1, timeout: 20_000 }
+const OFTEN = { interval: 1 }
 
 /** For the outcomes that a test injects. */
 export const RECEIPT: Receipt = {
@@ -60,11 +60,11 @@ export async function startCluster(
     const node = createNode({ ...own, expect: 3, name, join: [...addresses] }, cleanUp)
     starting.push(start(node))
     const address = (): string => node.components?.links.address ?? ANY_PORT
-    await vi.waitUntil(() => address() !== ANY_PORT, POLLING)
+    await vi.waitUntil(() => address() !== ANY_PORT, OFTEN)
     addresses.push(address())
   }
   const nodes = await Promise.all(starting)
-  await vi.waitUntil(() => nodes.every(({ components }) => components?.links.members.length === 2), POLLING)
+  await vi.waitUntil(() => nodes.every(({ components }) => components?.links.members.length === 2), OFTEN)
   return nodes as [TestNode, TestNode, TestNode]
 }
 

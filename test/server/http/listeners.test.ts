@@ -14,7 +14,6 @@ import { type RawClient, rawClient } from './raw-client.ts'
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'))
 /** Linux answers on all of 127.0.0.0/8. */
 const SECOND = hasIpv6 ? '::1' : '127.0.0.2'
-const SOON = { timeout: 10_000 }
 
 vi.mock('node:dns/promises', () => ({
   lookup: () => Promise.resolve(['127.0.0.1', '127.0.0.1', SECOND].map((address) => ({ address }))),
@@ -43,22 +42,22 @@ describe.runIf(hasIpv6 || process.platform === 'linux')('on the second address o
   test('pipelined requests run in order', async () => {
     await start()
     const both = await client(PUT + GET)
-    await expect.poll(() => node.asked, SOON).toHaveLength(1)
+    await expect.poll(() => node.asked).toHaveLength(1)
     gate.resolve()
-    await expect.poll(() => statuses(both), SOON).toEqual(['201', '200'])
+    await expect.poll(() => statuses(both)).toEqual(['201', '200'])
   })
 
   test('the browser guard and the shared connection limit apply', async () => {
     await start(1)
     const page = await client('GET /healthz HTTP/1.1\r\nHost: rebound.test\r\nUser-Agent: Mozilla/5.0\r\n\r\n')
-    await expect.poll(() => statuses(page), SOON).toEqual(['403'])
+    await expect.poll(() => statuses(page)).toEqual(['403'])
     expect(statusOf(await exchange(server.port, GET, isWhole))).toBe(503)
   })
 
   test('closing waits for a request in progress, then stops listening', async () => {
     await start()
     const writer = await client(PUT)
-    await expect.poll(() => node.asked, SOON).toHaveLength(1)
+    await expect.poll(() => node.asked).toHaveLength(1)
     const closed = server.close()
     gate.resolve()
     await Promise.all([closed, writer.ended])

@@ -6,7 +6,6 @@ import { BUILDING_BYTES_MAX, GROWN_PAGES_BYTES_MAX, PAGE_BYTES_MAX } from '../..
 import { PageRooms } from '../../../src/server/http/routes/listing-rooms.ts'
 import { startCluster } from './in-memory-node.ts'
 
-const SOON = { timeout: 20_000 }
 const LARGE_BYTES = 100_000
 
 const [node] = await startCluster({}, afterAll)
@@ -59,7 +58,7 @@ test.each(
   const url = await urlOf(bucket, `prefix=c&${query}`)
   const pages = holdScans()
   const answers = Promise.all(Array.from({ length: 100 }, () => app.inject(url)))
-  await expect.poll(() => pages.now, SOON).toBe(100)
+  await expect.poll(() => pages.now).toBe(100)
   pages.release()
   for (const { body } of await answers) expect(body).toContain(query === 'values=false' ? '"c"' : 'ccccc')
 })
@@ -68,7 +67,7 @@ test('small pages of partitions that only other nodes hold wait together', async
   const pages = holdScans()
   const ranges = Array.from({ length: 64 }, (_, at) => `fromPartition=${at % 16}&toPartition=${(at % 16) + 1}`)
   const answers = Promise.all(ranges.map((range) => app.inject(`/v1/kv/scattered?timeout=60s&lines=true&${range}`)))
-  await expect.poll(() => node.coordinator.list, SOON).toHaveBeenCalledTimes(ranges.length)
+  await expect.poll(() => node.coordinator.list).toHaveBeenCalledTimes(ranges.length)
   pages.release()
   for (const { statusCode } of await answers) expect(statusCode).toBe(200)
 })
@@ -77,7 +76,7 @@ test.each(WITH_VALUES)('large pages with %s run one at a time, and all succeed',
   const url = await urlOf('large', query)
   const pages = holdScans()
   const answers = Promise.all(Array.from({ length: 40 }, () => app.inject(url)))
-  await expect.poll(() => pages.now, SOON).toBeGreaterThanOrEqual(BUILDING_BYTES_MAX / PAGE_BYTES_MAX)
+  await expect.poll(() => pages.now).toBeGreaterThanOrEqual(BUILDING_BYTES_MAX / PAGE_BYTES_MAX)
   pages.release()
   for (const { rawPayload } of await answers) expect(rawPayload.length).toBeGreaterThan(10 * LARGE_BYTES)
   expect(pages.most).toBeLessThanOrEqual(BUILDING_BYTES_MAX / (10 * LARGE_BYTES))
@@ -95,7 +94,7 @@ test.each(WITH_VALUES)('a page with %s that outgrows its room on a full node is 
   const reserve = vi.spyOn(PageRooms.prototype, 'reserve')
   const pages = holdScans()
   const answers = Promise.all(KEYS.map((key) => app.inject(`${url}&prefix=${key}`)))
-  await expect.poll(() => pages.now, SOON).toBe(KEYS.length)
+  await expect.poll(() => pages.now).toBe(KEYS.length)
   using other = await (reserve.mock.contexts[0] as PageRooms).reserve(0, 1000)
   expect(other?.resize(GROWN_PAGES_BYTES_MAX)).toBe(true)
   pages.release()

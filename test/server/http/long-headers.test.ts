@@ -5,7 +5,7 @@ import { parseEntityTags } from '../../../src/server/http/entity-tags.ts'
 import { prefersRepresentation } from '../../../src/server/http/requests/request-headers.ts'
 
 /** Far more than a header may have. A linear parser needs milliseconds for it, and a quadratic one runs into the timeout. */
-const LENGTH = 1 << 20
+const LENGTH = 1 << 22
 
 const filled = (before: string, piece: string, after: string): string =>
   before + piece.repeat(LENGTH / piece.length) + after

@@ -9,7 +9,6 @@ import { answerHalfClosed, lingerOnClose, stopReading } from '../../../src/serve
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const GET = 'GET / HTTP/1.1\r\nHost: x\r\n\r\n'
-const SOON = { timeout: 10_000 }
 
 let server: Server
 let responses: ServerResponse[]
@@ -54,7 +53,7 @@ test('stopReading holds although the socket is resumed, until it is released', a
   expect(socket.bytesRead).toBe(GET.length)
   release()
   socket.resume()
-  await expect.poll(() => responses.length, SOON).toBe(4)
+  await expect.poll(() => responses.length).toBe(4)
 })
 
 test('lingerOnClose keeps the socket open after the last response', async () => {

@@ -232,13 +232,13 @@ test('every field of a status response is documented, and additional fields are 
   await third.lifecycle.stop()
   await app.inject({ method: 'PUT', url: '/v1/kv/b/hot' })
   await node.repairNow()
-  await expect.poll(() => node.status.hints().targets, { timeout: 20_000 }).not.toEqual([])
+  await expect.poll(() => node.status.hints().targets).not.toEqual([])
   // A key stays hot only for seconds after its last read.
   const hotKeysAfterReads = async (): Promise<unknown> => {
     await Promise.all(Array.from({ length: 200 }, () => app.inject('/v1/kv/b/hot')))
     return (await node.status.hotKeys()).keys
   }
-  await expect.poll(hotKeysAfterReads, { timeout: 20_000 }).not.toEqual([])
+  await expect.poll(hotKeysAfterReads).not.toEqual([])
   const { paths } = await openApi()
   for (const [method, path, url] of [
     ['get', '/v1/cluster', '/v1/cluster'],

@@ -10,8 +10,6 @@ import { QUEUE_INTERVAL_MS } from '../../../src/server/service/wait-queue.ts'
 import { startNode, StoppedClock, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
-const SOON = { timeout: 20_000 }
-
 let node: TestNode
 let clock: StoppedClock
 let server: HttpServer
@@ -55,7 +53,7 @@ async function drain(): Promise<void> {
 }
 
 async function waiting(count: number): Promise<void> {
-  await expect.poll(() => admission.stats().waiting, SOON).toBe(count)
+  await expect.poll(() => admission.stats().waiting).toBe(count)
 }
 
 const statuses = (text: string): string[] => text.match(/(?<=HTTP\/1\.1 )\d+/g) ?? []
@@ -97,7 +95,7 @@ test('a refusal keeps the connection usable, and does not ask for a body', async
   overload()
   const head = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n'
   const kept = await rawClient(server.port, `${head}\r\nvGET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n`, sockets)
-  await expect.poll(() => statuses(kept.text()), SOON).toEqual(['429', '200'])
+  await expect.poll(() => statuses(kept.text())).toEqual(['429', '200'])
   const expecting = await rawClient(server.port, `${head}Expect: 100-continue\r\n\r\n`, sockets)
   await expecting.ended
   expect(statuses(expecting.text())).toEqual(['429'])
@@ -154,7 +152,7 @@ function crowd(count: number): void {
 async function pausedClient(next: string): Promise<RawClient> {
   const { pausedConnections } = admission.stats()
   const client = await rawClient(server.port, GET, sockets)
-  await expect.poll(() => admission.stats().pausedConnections, SOON).toBe(pausedConnections + 1)
+  await expect.poll(() => admission.stats().pausedConnections).toBe(pausedConnections + 1)
   await new Promise((written) => client.socket.write(next, written))
   return client
 }
@@ -165,14 +163,14 @@ test('a connection is not read until it is next in line, while probes are answer
   const client = await pausedClient(RETRY + GET)
   const pausedBy = performance.now()
   const probe = await rawClient(server.port, PROBE, sockets)
-  await expect.poll(() => statuses(probe.text()), SOON).toEqual(['200'])
+  await expect.poll(() => statuses(probe.text())).toEqual(['200'])
   probe.socket.write(PROBE)
-  await expect.poll(() => statuses(probe.text()), SOON).toEqual(['200', '200'])
+  await expect.poll(() => statuses(probe.text())).toEqual(['200', '200'])
   expect(await (await call('/metrics')).text()).toContain('\nquorate_admission_paused_connections 4\n')
   expect(put).not.toHaveBeenCalled()
 
   const pausedMs = performance.now() - pausedBy
-  await expect.poll(() => drain().then(() => statuses(client.text())), SOON).toEqual(['404', '201', '200'])
+  await expect.poll(() => drain().then(() => statuses(client.text()))).toEqual(['404', '201', '200'])
   // The write may have been in the socket all that time.
   expect(put.mock.calls[0]?.[0].retryAgeMs).toBeGreaterThanOrEqual(5 + pausedMs)
   expect(put.mock.calls[0]?.[0].arrivedAt).toBeLessThanOrEqual(pausedBy)
@@ -184,18 +182,18 @@ test('a request that has waited too long is refused, but not a later one, nor a 
   const [writer, prober, idle] = [await pausedClient(RETRY), await pausedClient(PROBE), await pausedClient('')]
   for (; nowMs <= READ_WAIT_MS_MAX; nowMs += 100) iterations.shift()?.()
   await drain()
-  await expect.poll(() => statuses(writer.text() + prober.text()), SOON).toEqual(['404', '429', '404', '200'])
+  await expect.poll(() => statuses(writer.text() + prober.text())).toEqual(['404', '429', '404', '200'])
   expect(writer.text()).toMatch(/retry-after: 1\r\n.*"not-applied"/s)
   expect(put).not.toHaveBeenCalled()
   expect(admission.stats().shed.cpu).toBe(1)
   idle.socket.write(RETRY)
-  await expect.poll(() => statuses(idle.text()), SOON).toEqual(['404', '201'])
+  await expect.poll(() => statuses(idle.text())).toEqual(['404', '201'])
 })
 
 test('a drain answers the request that waits on a paused connection', async () => {
   crowd(1)
   const idle = await rawClient(server.port, PROBE, sockets)
-  await expect.poll(() => statuses(idle.text()), SOON).toEqual(['200'])
+  await expect.poll(() => statuses(idle.text())).toEqual(['200'])
   const client = await pausedClient(GET)
   const finished = server.finish(60_000)
   await idle.ended

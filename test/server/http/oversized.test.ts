@@ -96,7 +96,7 @@ test('decoded batches and JSON bodies have budgets, beside which small requests 
   const gate = slowDown(node, 'put')
   const large = { ops: [put({ key: 'slow' }), update({ set: named(5000) })] }
   const held = Promise.all([post('/v1/batch', large), post('/v1/batch', large)])
-  await expect.poll(() => node.asked.length, { timeout: 20_000 }).toBe(4)
+  await expect.poll(() => node.asked.length).toBe(4)
   expect((await post('/v1/batch', large)).statusCode).toBe(429)
   expect((await post('/v1/kv/maps/k/update', { set: named(1000) })).statusCode).toBe(429)
   expect((await post('/v1/cluster/plan', '{}'.padEnd(100_001))).statusCode).toBe(429)

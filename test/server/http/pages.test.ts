@@ -21,7 +21,7 @@ beforeAll(async () => {
   app = await buildHttpApp({ node, logger: null, allowedHosts: [] })
   // The first request may have to build the pages.
   await app.inject('/console')
-}, 150_000)
+})
 afterAll(() => app.close())
 
 async function filesOf(page: string): Promise<string[]> {

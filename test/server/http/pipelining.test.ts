@@ -241,7 +241,7 @@ describe('one connection cannot monopolize an iteration of the event loop', () =
     const seen = watchIterations()
     const head = `${start} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n`
     const { text } = await client(`${head}${'1\r\na\r\n'.repeat(250_000)}0\r\n\r\n${get('k')}`)
-    await expect.poll(() => statuses(text()), { timeout: 20_000 }).toEqual(expected)
+    await expect.poll(() => statuses(text())).toEqual(expected)
     // One read from the socket has 64 KiB, and a chunk takes six bytes.
     expect(seen.chunksMax).toBeGreaterThan(0)
     expect(seen.chunksMax).toBeLessThanOrEqual(Math.ceil((64 << 10) / 6) + 1)

@@ -8,7 +8,6 @@ import { createHttpServer } from '../../../src/server/http/server.ts'
 import { startNode } from './in-memory-node.ts'
 
 const MIB = 2 ** 20
-const SOON = { timeout: 20_000 }
 
 /** Starts a node whose key `large` has 15 MiB, `medium` has 2 MiB, and `siblings` has two values of 1 MiB. */
 async function start(limits: Partial<HttpLimits>) {
@@ -50,7 +49,7 @@ test.each([
   expect(JSON.parse(refused.text)).toMatchObject({ code: 'overloaded' })
   for (const small of ['/v1/kv/b/small', '/v1/kv/b', '/metrics']) expect((await ask(small)).status).toBe(200)
   socket.destroy()
-  await expect.poll(async () => (await ask(path, { headers })).status, SOON).toBe(status)
+  await expect.poll(async () => (await ask(path, { headers })).status).toBe(status)
 })
 
 test('readers of one value share its room', async () => {
@@ -89,7 +88,7 @@ test('only a few pages of lines are built at once while their size is unknown', 
     return list(options)
   })
   const pages = Array.from({ length: 12 }, () => ask('/v1/kv/empty?lines=true&timeout=60s'))
-  await expect.poll(() => building, SOON).toBe(BUILDING_BYTES_MAX / PAGE_BYTES_MAX)
+  await expect.poll(() => building).toBe(BUILDING_BYTES_MAX / PAGE_BYTES_MAX)
   await ask('/v1/kv/b/small')
   expect(building).toBe(BUILDING_BYTES_MAX / PAGE_BYTES_MAX)
   gate.resolve()

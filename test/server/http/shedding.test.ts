@@ -13,7 +13,6 @@ import { type RawClient, rawClient } from './raw-client.ts'
 
 const SPACE = 200_000
 const LIMITS = { bodyBytesMax: SPACE, smallBodyBytesMax: 0, valueBytesMax: SPACE }
-const SOON = { timeout: 10_000 }
 
 let node: TestNode
 let gate: PromiseWithResolvers<void>
@@ -53,18 +52,18 @@ const statuses = (text: string): number[] => [...text.matchAll(/HTTP\/1\.1 (\d+)
 /** Starts an upload that reserves `bytes` and never sends its body. */
 async function stalled(bytes: number): Promise<RawClient> {
   const upload = await client(announced('stalled', bytes))
-  await expect.poll(() => statusTo(put('probe', SPACE - bytes + 1)), SOON).toBe(429)
+  await expect.poll(() => statusTo(put('probe', SPACE - bytes + 1))).toBe(429)
   return upload
 }
 
 /** Asserts that exactly the whole budget is available. */
 async function allSpaceIsBack(valueBytes = SPACE): Promise<void> {
-  await expect.poll(() => statusTo(put('whole', valueBytes)), SOON).toBeLessThan(300)
+  await expect.poll(() => statusTo(put('whole', valueBytes))).toBeLessThan(300)
   const uploads: RawClient[] = []
   while (uploads.length * valueBytes < SPACE) uploads.push(await client(announced('whole', valueBytes)))
-  await expect.poll(() => statusTo(put('probe', 1)), SOON).toBe(429)
+  await expect.poll(() => statusTo(put('probe', 1))).toBe(429)
   for (const { socket } of uploads) socket.write('x'.repeat(valueBytes))
-  for (const { text } of uploads) await expect.poll(() => statuses(text())[0], SOON).toBeLessThan(300)
+  for (const { text } of uploads) await expect.poll(() => statuses(text())[0]).toBeLessThan(300)
 }
 
 test('the default budget holds sixteen values of the largest size', () => {
@@ -94,12 +93,12 @@ describe('requests on a key', () => {
   test('a chunked body is refused once it outgrows the budget', async () => {
     await stalled(SPACE / 2)
     const upload = await client(inChunks(key, 40_000))
-    await expect.poll(() => statusTo(put('probe', SPACE / 2 - 30_000)), SOON).toBe(429)
+    await expect.poll(() => statusTo(put('probe', SPACE / 2 - 30_000))).toBe(429)
     expect(upload.text()).toBe('')
     upload.socket.write(chunk(80_000))
-    await expect.poll(() => statuses(upload.text()), SOON).toEqual([429])
+    await expect.poll(() => statuses(upload.text())).toEqual([429])
     upload.socket.write(chunk(50_000) + END + head('GET', `/v1/kv/b/${key}`))
-    await expect.poll(() => statuses(upload.text()), SOON).toEqual([429, 404])
+    await expect.poll(() => statuses(upload.text())).toEqual([429, 404])
   })
 
   test('after a 429 the connection stays usable, as it does after a 413', async () => {
@@ -134,18 +133,18 @@ describe('requests on a key', () => {
     await server.close(0)
     await start({ ...LIMITS, smallBodyBytesMax: 2 * SMALL_BODY_BYTES })
     const large = await client(announced('stalled', SPACE))
-    await expect.poll(() => statusTo(put(key, SMALL_BODY_BYTES + 1)), SOON).toBe(429)
+    await expect.poll(() => statusTo(put(key, SMALL_BODY_BYTES + 1))).toBe(429)
     expect(await statusTo(put(key, 3))).toBe(201)
     expect(await statusTo(inChunks(key, 3) + END)).toBe(204)
     expect(statusOf(await ask(inChunks(key, SMALL_BODY_BYTES, 1) + END))).toBe(429)
     for (let i = 0; i < 2; i++) await client(announced('stalled', SMALL_BODY_BYTES))
-    await expect.poll(() => statusTo(put(key, 3)), SOON).toBe(429)
+    await expect.poll(() => statusTo(put(key, 3))).toBe(429)
     large.socket.destroy()
-    await expect.poll(() => statusTo(put(key, SMALL_BODY_BYTES + 1)), SOON).toBeLessThan(300)
+    await expect.poll(() => statusTo(put(key, SMALL_BODY_BYTES + 1))).toBeLessThan(300)
   })
 
   const leave = async ({ socket }: RawClient): Promise<void> => {
-    await expect.poll(() => statusTo(put('probe', SPACE)), SOON).toBe(429)
+    await expect.poll(() => statusTo(put('probe', SPACE))).toBe(429)
     socket.resetAndDestroy()
   }
   const endings: readonly (readonly [string, () => Promise<void>])[] = [
@@ -199,9 +198,9 @@ test('the rest of an oversized body reserves no budget', async () => {
   await server.close(0)
   await start({ ...LIMITS, valueBytesMax: SPACE / 2 })
   const { socket, text } = await client(inChunks('k', SPACE / 2, 40_000))
-  await expect.poll(() => statuses(text()), SOON).toEqual([413])
+  await expect.poll(() => statuses(text())).toEqual([413])
   socket.write(chunk(SPACE / 2) + END + head('GET', '/v1/kv/b/k'))
-  await expect.poll(() => statuses(text()), SOON).toEqual([413, 404])
+  await expect.poll(() => statuses(text())).toEqual([413, 404])
   await allSpaceIsBack(SPACE / 2)
 })
 

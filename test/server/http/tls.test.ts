@@ -14,7 +14,7 @@ import type { HttpLimits } from '../../../src/server/http/limits.ts'
 import { createHttpServer } from '../../../src/server/http/server.ts'
 import { issue, type KeyPair, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
-import { scratchDirectory, WITHIN_MS } from '../../tools/cli/started-node.ts'
+import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { recordingLogger } from '../../helpers/recording-logger.ts'
 import { exchange } from './exchange.ts'
 import { startNode } from './in-memory-node.ts'
@@ -171,16 +171,16 @@ test('replacing the certificate drops no request, and a half-replaced pair keeps
   })
   const underLoad = (): Promise<unknown> => {
     const goal = results.length + 20
-    return vi.waitUntil(() => results.length > goal, WITHIN_MS)
+    return vi.waitUntil(() => results.length > goal)
   }
   await underLoad()
   const next = await issue(authority)
   writeFileSync(tlsCert, next.cert)
-  await vi.waitUntil(() => logger.text().includes('is not the key of the first certificate'), WITHIN_MS)
+  await vi.waitUntil(() => logger.text().includes('is not the key of the first certificate'))
   await underLoad()
   expect(await served()).toBe(new X509Certificate(pair.cert).fingerprint256)
   writeFileSync(tlsKey, next.key)
-  await vi.waitUntil(async () => (await served()) === new X509Certificate(next.cert).fingerprint256, WITHIN_MS)
+  await vi.waitUntil(async () => (await served()) === new X509Certificate(next.cert).fingerprint256)
   await underLoad()
   isRunning = false
   await Promise.all(load)
@@ -195,7 +195,7 @@ test.each([
 ])('%s does not replace a valid one', async (_, make, problem) => {
   const { logger, secure, install, isUsing } = await start()
   install(await make())
-  await vi.waitUntil(() => logger.text().includes(problem), WITHIN_MS)
+  await vi.waitUntil(() => logger.text().includes(problem))
   ;(await secure()).destroy()
   expect(isUsing(pair)).toBe(true)
 })
@@ -204,18 +204,18 @@ test('a certificate that is installed early is used once it is valid', async () 
   const { logger, install, isUsing } = await start()
   const early = await issue(authority, days(1, 10))
   install(early)
-  await vi.waitUntil(() => logger.text().includes('is not valid before'), WITHIN_MS)
+  await vi.waitUntil(() => logger.text().includes('is not valid before'))
   setClock(2)
-  await expect.poll(() => isUsing(early), { timeout: WITHIN_MS }).toBe(true)
+  await expect.poll(() => isUsing(early)).toBe(true)
 })
 
 test('a certificate with an expired issuer replaces an expired one, and not the other way round', async () => {
   const [expired, doubtful] = [await issue(authority, days(-10, -1)), await chain(days(-10, -1))]
   const { logger, install, isUsing } = await start({ pair: expired })
   install(doubtful)
-  await vi.waitUntil(() => isUsing(doubtful), WITHIN_MS)
+  await vi.waitUntil(() => isUsing(doubtful))
   install(expired)
-  await vi.waitUntil(() => logger.text().includes('.pem, the certificate has expired'), WITHIN_MS)
+  await vi.waitUntil(() => logger.text().includes('.pem, the certificate has expired'))
   expect(isUsing(doubtful)).toBe(true)
 })
 
@@ -230,7 +230,7 @@ test('the expiry metric follows the chain in use, and ignores certificates that 
   const { cert, key, issuer } = await chain(days(-1, 3))
   const next = { cert: `${cert}\n${(await newAuthority(days(-10, -1))).cert}\n${authority.cert}`, key }
   install(next)
-  await vi.waitUntil(() => isUsing(next), WITHIN_MS)
+  await vi.waitUntil(() => isUsing(next))
   expect(await metric()).toBe(endOf(issuer))
 })
 
@@ -261,5 +261,5 @@ test('the connection limit counts TLS connections, and a drain closes idle ones'
   const surplus = await secure()
   surplus.write('GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n')
   expect(await readAll(surplus)).toContain('too-many-connections')
-  expect(await server.finish(WITHIN_MS)).toBe(true)
+  expect(await server.finish(20_000)).toBe(true)
 })

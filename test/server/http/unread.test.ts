@@ -10,7 +10,6 @@ import { deferIdleTimeouts } from './idle-timeouts.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 
 const LARGE_BYTES = 16 << 20
-const SOON = { timeout: 10_000 }
 
 let node: TestNode
 let server: HttpServer
@@ -48,13 +47,13 @@ const LARGE = 'GET /v1/kv/b/large HTTP/1.1\r\nHost: x\r\n\r\n'
 test('a connection with an unread response is closed', async () => {
   await client(LARGE)
   expect(await connections()).toBe(1)
-  await expect.poll(connections, SOON).toBe(0)
+  await expect.poll(connections).toBe(0)
 })
 
 test('it is also closed if a CONNECT follows, after which Node stops managing the connection', async () => {
   await client(`${LARGE}CONNECT example.org:443 HTTP/1.1\r\nHost: example.org:443\r\n\r\n`)
   expect(await connections()).toBe(1)
-  await expect.poll(connections, SOON).toBe(0)
+  await expect.poll(connections).toBe(0)
 })
 
 test('a slow response is waited for, and the timeout applies again afterwards', async () => {
@@ -64,11 +63,11 @@ test('a slow response is waited for, and the timeout applies again afterwards', 
   const slow = await client('POST /v1/repair HTTP/1.1\r\nHost: x\r\n\r\n')
   await expect.poll(() => repairNow).toHaveBeenCalled()
   await client(LARGE)
-  await expect.poll(connections, SOON).toBe(1)
+  await expect.poll(connections).toBe(1)
   repair.resolve(outcome)
   const [answer] = (await once(slow, 'data')) as [Buffer]
   expect(answer.toString()).toMatch(/^HTTP\/1\.1 200 /)
   slow.pause()
   slow.write(LARGE)
-  await expect.poll(connections, SOON).toBe(0)
+  await expect.poll(connections).toBe(0)
 })

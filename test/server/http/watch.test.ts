@@ -19,7 +19,7 @@ import { deferIdleTimeouts } from './idle-timeouts.ts'
 import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
-const SOON = { timeout: 30_000, interval: 10 }
+const OFTEN = { interval: 10 }
 const SSE = 'Accept: text/event-stream\r\n'
 const WATCH = '/v1/kv/b/k/watch'
 const FEED = '/v1/changes/b'
@@ -99,7 +99,7 @@ const changes = (body: object, path = FEED): Promise<Json> =>
   json(ask(path, { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }))
 
 async function watchers(count: number): Promise<void> {
-  await expect.poll(() => listeners.size + waitingFeeds, SOON).toBe(count)
+  await expect.poll(() => listeners.size + waitingFeeds, OFTEN).toBe(count)
 }
 
 /** HTTP/1.0 has no chunks, so the text of a stream is its events. */
@@ -130,7 +130,7 @@ function eventsOf(client: RawClient): Event[] {
 
 async function dataOf(client: RawClient, count: number): Promise<Json[]> {
   const all = (): Json[] => eventsOf(client).flatMap(({ data }) => data ?? [])
-  await expect.poll(() => all().length, SOON).toBeGreaterThanOrEqual(count)
+  await expect.poll(() => all().length, OFTEN).toBeGreaterThanOrEqual(count)
   return all()
 }
 
@@ -198,7 +198,7 @@ test('the stream of a key has each state, resumes from Last-Event-ID, and ends w
     { id: etag, data: item },
   ])
   const resumed = await open(`${WATCH}?after=none`, `${SSE}Last-Event-ID: ${etag}\r\n`)
-  await expect.poll(resumed.text, SOON).toMatch(/content-type: text\/event-stream; charset=utf-8/)
+  await expect.poll(resumed.text, OFTEN).toMatch(/content-type: text\/event-stream; charset=utf-8/)
   answerWatches(NO_QUORUM)
   await resumed.ended
   expect(eventsOf(resumed)).toMatchObject([{ event: 'error', data: { code: 'quorum-not-met' } }])
@@ -270,7 +270,7 @@ describe('a change feed', () => {
     await start({ streamCommentMs: 20 })
     for (const key of ['a', 'b', 'c']) await put(key, key)
     const client = await open(`${FEED}?limit=2`, SSE)
-    await expect.poll(() => eventsOf(client).length, SOON).toBeGreaterThan(3)
+    await expect.poll(() => eventsOf(client).length, OFTEN).toBeGreaterThan(3)
     const [first, second, third, idle] = eventsOf(client)
     expect([first, second, third, idle].map((event) => [event?.id !== undefined, event?.data !== undefined])).toEqual([
       [false, true],
@@ -351,12 +351,12 @@ test('the timeouts of the server cut no long poll or stream', async () => {
   ).ended
   onTestFinished(deferIdleTimeouts())
   await put('k', 'at last')
-  for (const { text } of clients) await expect.poll(text, SOON).toContain('at last')
+  for (const { text } of clients) await expect.poll(text, OFTEN).toContain('at last')
 })
 
 test('an idle stream sends an id to resume from, and then comments', async () => {
   await start({ streamCommentMs: 5 })
-  await expect.poll((await open(`${WATCH}?after=none`, SSE)).text, SOON).toMatch(/\r\n\r\nid: none\n\n:\n\n:\n\n/)
+  await expect.poll((await open(`${WATCH}?after=none`, SSE)).text, OFTEN).toMatch(/\r\n\r\nid: none\n\n:\n\n:\n\n/)
 })
 
 async function stall(path: string): Promise<void> {
@@ -387,11 +387,11 @@ test('a reader that stalls is dropped and frees its bytes, and one that reads is
   for (let round = 0; (await metric('quorate_watch_streams_dropped_total')) < 2; round++) {
     passStallTime()
     await put('k', `round ${round}`.padStart(1 << 20, 'x'))
-    await expect.poll(() => reading.text().slice(-20), SOON).toContain(`round ${round}"`)
+    await expect.poll(() => reading.text().slice(-20), OFTEN).toContain(`round ${round}"`)
   }
   await watchers(1)
   await put('k', 'last')
-  await expect.poll(() => reading.text().slice(-20), SOON).toContain('"last"')
+  await expect.poll(() => reading.text().slice(-20), OFTEN).toContain('"last"')
   expect(await metric('quorate_watch_streams_dropped_total')).toBe(2)
   for (let round = 0; round < 13; round++) {
     await put('k', 'x'.repeat(1 << 20))
@@ -439,7 +439,7 @@ test('shutdown ends all watchers at once, also those that do not read', async ()
   const clients = [...(await openAll()), await open(`${WATCH}?after=none`, '', '1.1')]
   await watchers(6)
   expect(await server.finish(600_000)).toBe(true)
-  for (const { text } of clients) await expect.poll(text, SOON).toContain('"code":"not-ready"')
+  for (const { text } of clients) await expect.poll(text, OFTEN).toContain('"code":"not-ready"')
   expect((await json(ask(WATCH))).code).toBe('not-ready')
 })
 
@@ -503,15 +503,15 @@ test('1,000 idle watchers take little memory, no admission slot, and no part in 
   expect(await metric('quorate_watch_streams')).toBe(500)
   for (const name of ['running', 'waiting']) expect(await metric(`quorate_admission_${name}`)).toBe(0)
   await put('k', 'wake up')
-  await expect.poll(() => clients.every(({ text }) => text().includes('wake up')), SOON).toBe(true)
+  await expect.poll(() => clients.every(({ text }) => text().includes('wake up')), OFTEN).toBe(true)
   for (const { socket } of clients.filter((_, at) => at % 2 === 0))
     socket.write(`GET ${WATCH}?after=none HTTP/1.1\r\nHost: x\r\n\r\n`)
-  await expect.poll(() => metric('quorate_watch_responses_total{kind="watch",class="2xx"}'), SOON).toBe(1500)
+  await expect.poll(() => metric('quorate_watch_responses_total{kind="watch",class="2xx"}'), OFTEN).toBe(1500)
   expect(await metric('quorate_http_overloaded_total')).toBe(0)
   const series = 'quorate_http_request_duration_seconds_count{method="GET",route="/v1/kv/:bucket/:key/watch"'
   expect(await metric(`${series},class="2xx"}`)).toBe(0)
   expect(traffic.totals()).toMatchObject({ reads: 0, writes: 1, shed: 0 })
-}, 120_000)
+})
 
 function heapBytes(): number {
   setFlagsFromString('--expose-gc')
