@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path'
 import { defineConfig, type TestProjectInlineConfiguration, type ViteUserConfig } from 'vitest/config'
 import { testSeed } from '../scripts/ci/seed.ts'
 import {
+  hasSteppedClock,
   ISOLATED_SUITES,
   MOCKING_SUITES,
   POLL_MS_MAX,
@@ -28,6 +29,8 @@ const quiet = globSync(QUIET_SUITES, { cwd: root })
 const long = globSync('test/**/*.test.ts', { cwd: root, exclude: [...quick, ...release, ...quiet] })
 const mocking = globSync(MOCKING_SUITES, { cwd: root })
 const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: [...ISOLATED_SUITES, ...mocking] })
+// A process keeps its clock, so only files with the same clock can share one.
+const { stepped = [], real = [] } = Object.groupBy(sharing, (file) => (hasSteppedClock(file) ? 'stepped' : 'real'))
 const globalSetup = ['scripts/harness/bundled-command.ts']
 
 /** Vite's module runner makes each use of an import a call of a getter, and keeps its modules out of the compile cache. */
@@ -39,7 +42,8 @@ function projectsOf(name: string, files: string[], setup: string[] = []): TestPr
   return [
     { name, include: files, exclude: [...sharing, ...mocking], globalSetup: setup, ...LOADED_BY_NODE },
     { name: `${name}-mocking`, include: among(mocking) },
-    { name: `${name}-shared`, include: among(sharing), isolate: false, ...LOADED_BY_NODE },
+    { name: `${name}-shared`, include: among(real), isolate: false, ...LOADED_BY_NODE },
+    { name: `${name}-shared-stepped`, include: among(stepped), isolate: false, ...LOADED_BY_NODE },
   ].map((test) => ({ extends: true, test }))
 }
 

@@ -7,6 +7,7 @@ import { type Client, type ClientOptions, connect } from '../../../src/clients/c
 import { LatencyTracker } from '../../../src/clients/client/routing/latency-tracker.ts'
 import { backgroundClock } from '../../../src/clients/client/time.ts'
 import { Silence } from '../../../src/support/silence.ts'
+import { stall } from '../../stepped-clock.ts'
 import { type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
 
@@ -145,9 +146,9 @@ test.for([
   let probes = 0
   const answerProbe = async (): Promise<void> => {
     await new Promise(setImmediate)
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, stallMs)
+    stall(stallMs)
     // The timers that fell due during the stall run before the response is read.
-    await new Promise(setImmediate)
+    await new Promise((resolve) => setTimeout(resolve))
     silence.hear(performance.now())
     probes++
   }
