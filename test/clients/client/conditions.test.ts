@@ -46,10 +46,16 @@ test.for(['siblings', 'lww'] as const)(
   'the only writer of a key passes in %s although answers are lost',
   async (mode) => {
     const { port } = await serve()
-    let requests = 0
-    const url = await repeatingProxy(port, async (forward) => {
+    const lost: string[] = []
+    const inDoubt = new Set<string>()
+    // Each write loses its first answer, whether the client retries the writes of a batch together or singly.
+    const url = await repeatingProxy(port, async (forward, ops) => {
       const answer = await forward()
-      if (++requests % 2 === 1) throw new Error('the answer is lost')
+      const firstAttempts = ops.map(({ key }) => key).filter((key) => !inDoubt.has(key))
+      lost.push(...firstAttempts)
+      for (const key of firstAttempts) inDoubt.add(key)
+      if (firstAttempts.length > 0) throw new Error('the answer is lost')
+      for (const { key } of ops) inDoubt.delete(key)
       return answer
     })
     const db = createClient(url, { token: 'admin', discover: false, timeout: '30s', warnings: false })
@@ -61,7 +67,9 @@ test.for(['siblings', 'lww'] as const)(
     expect(await bucket.getEntry('k')).toMatchObject({ value: 2, etag })
     expect(await bucket.delete('k', { ifMatch: etag })).toBe(true)
     const batch = await Promise.all(['k', 'other'].map((key) => bucket.set(key, 3, { ifNoneMatch: '*' })))
-    expect([batch.length, await bucket.get('k'), requests]).toEqual([2, 3, 8])
+    expect(batch).toMatchObject([{ created: true }, { created: true }])
+    expect(await bucket.getMany(['k', 'other'])).toEqual([3, 3])
+    expect(lost.toSorted()).toEqual(['k', 'k', 'k', 'k', 'other'])
 
     // The first attempt is refused too, but the client cannot know that.
     const unknown = { name: 'UnavailableError', outcome: 'unknown' }
