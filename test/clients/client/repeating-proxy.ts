@@ -42,7 +42,7 @@ export async function repeatingProxy(port: number, deliver: Delivery): Promise<s
     if (path.startsWith('/v1/kv/') && method !== 'GET') ops.push({ op: 'single', key: path.split('/')[4]! })
     return ops.every(({ op }) => op === 'get') ? forward() : deliver(forward, ops)
   }
-  const server = createServer((incoming, response) => {
+  const server = createServer({ keepAliveTimeout: 0 }, (incoming, response) => {
     answerTo(incoming).then(
       ({ status, headers, body }) => response.writeHead(status, headers).end(body),
       () => response.destroy(),

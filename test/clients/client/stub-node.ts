@@ -75,7 +75,7 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
     const answer = answers[Math.min(received.push(request), answers.length) - 1]!
     return typeof answer === 'function' ? answer(request) : answer
   }
-  const server = createServer((request, response) => {
+  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     const { method = '', url: path = '', headers } = request
     const respond = (body: Buffer): void => {
       const answer = answerTo({ method, path, headers, body, at: performance.now() })

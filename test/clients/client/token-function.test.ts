@@ -3,6 +3,7 @@
 import { inspect, promisify } from 'node:util'
 import { pack } from 'msgpackr'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { until } from '../../../scripts/harness/waiting.ts'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { QuorateStore } from '../../../src/clients/adapters/session.ts'
 import quorateDriver from '../../../src/clients/adapters/unstorage.ts'
@@ -178,7 +179,8 @@ test('a watch, a feed, a lock and its waiter outlast many rotations and a failur
   }
   const waiting = Promise.all([watch.next(), firstChange(), bucket.lock('lock')])
   for (const round of [1, 2, 3, 4, 5]) {
-    await vi.waitUntil(() => polls() >= 3 * round, OFTEN)
+    // Each long poll would also end by itself, after 20 s.
+    await until('the rotation has ended the long polls', () => polls() >= 3 * round, 15_000, 5)
     expect(onError).not.toHaveBeenCalled()
     if (round === 5) token.mockRejectedValue(new Error('the vault is down'))
     rotate()

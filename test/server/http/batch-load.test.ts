@@ -9,6 +9,7 @@ import type { HttpLimits } from '../../../src/server/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
+import { NO_TIMEOUTS } from './server-timeouts.ts'
 
 const MIB = 2 ** 20
 
@@ -28,7 +29,13 @@ async function start(limits: Partial<HttpLimits> = {}): Promise<void> {
     if (options.key.startsWith('slow')) await gate.promise
     return read(options.key.startsWith('large') ? { ...options, key: 'large' } : options)
   })
-  server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits })
+  server = await createHttpServer({
+    node,
+    host: '127.0.0.1',
+    port: 0,
+    logger: null,
+    limits: { ...NO_TIMEOUTS, ...limits },
+  })
 }
 
 async function store(key: string, bytes: number): Promise<void> {

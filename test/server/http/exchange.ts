@@ -1,6 +1,15 @@
 // Sends raw bytes over a socket and returns the raw response, for requests that no HTTP client would send.
 
-import { connect } from 'node:net'
+import { connect, type Socket } from 'node:net'
+import { HTTP_LIMITS } from '../../../src/server/http/limits.ts'
+
+/** A server that should have closed a connection must not pass by closing it as idle. */
+const OPEN_MS_MAX = HTTP_LIMITS.keepAliveMs - 5000
+
+function failIfLeftOpen(socket: Socket, fail: (error: Error) => void): void {
+  const timer = setTimeout(() => fail(new Error('the server has left the connection open')), OPEN_MS_MAX)
+  socket.on('close', () => clearTimeout(timer))
+}
 
 /** Sends, then reads until the server closes or, with `until`, until the text so far satisfies it. */
 export function exchange(
@@ -10,6 +19,7 @@ export function exchange(
 ): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, '127.0.0.1')
+    failIfLeftOpen(socket, reject)
     let text = ''
     socket.setEncoding('latin1')
     socket.on('data', (chunk: string) => {
@@ -26,6 +36,7 @@ export function exchange(
 export function halfClosed(port: number, bytes: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true })
+    failIfLeftOpen(socket, reject)
     let text = ''
     socket.setEncoding('latin1').on('data', (chunk: string) => (text += chunk))
     socket.on('error', (error) => (text === '' ? reject(error) : resolve(text)))

@@ -8,6 +8,7 @@ import type { HttpLimits } from '../../../src/server/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { bodyOf, exchange, halfClosed, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
+import { deferRequestTimeouts } from './server-timeouts.ts'
 
 let node: TestNode
 let server: HttpServer
@@ -21,6 +22,7 @@ async function serve(timeouts: Partial<HttpLimits> = {}): Promise<void> {
 async function useShortTimeouts(): Promise<void> {
   await server.close(0)
   await serve({ requestTimeoutMs: 600, headersTimeoutMs: 300 })
+  deferRequestTimeouts()
 }
 
 beforeEach(async () => {

@@ -6,6 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { BUILDING_BYTES_MAX, type HttpLimits, PAGE_BYTES_MAX } from '../../../src/server/http/limits.ts'
 import { createHttpServer } from '../../../src/server/http/server.ts'
 import { startNode } from './in-memory-node.ts'
+import { NO_TIMEOUTS } from './server-timeouts.ts'
 
 const MIB = 2 ** 20
 
@@ -18,7 +19,13 @@ async function start(limits: Partial<HttpLimits>) {
   }
   await Promise.all([put('large', 15 * MIB, 'other'), put('medium', 2 * MIB), put('small', 1)])
   await Promise.all([put('siblings', MIB), put('siblings', MIB + 1)])
-  const server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, limits })
+  const server = await createHttpServer({
+    node,
+    host: '127.0.0.1',
+    port: 0,
+    logger: null,
+    limits: { ...NO_TIMEOUTS, ...limits },
+  })
   onTestFinished(() => server.close(0))
   const ask = async (path: string, init: RequestInit = {}) => {
     const response = await fetch(server.address + path, init)

@@ -10,9 +10,10 @@ import { createHttpServer, type HttpServer } from '../../../src/server/http/serv
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
 import { slowDown, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
+import { deferRequestTimeouts, NO_TIMEOUTS } from './server-timeouts.ts'
 
 const SPACE = 200_000
-const LIMITS = { bodyBytesMax: SPACE, smallBodyBytesMax: 0, valueBytesMax: SPACE }
+const LIMITS = { ...NO_TIMEOUTS, bodyBytesMax: SPACE, smallBodyBytesMax: 0, valueBytesMax: SPACE }
 
 let node: TestNode
 let gate: PromiseWithResolvers<void>
@@ -178,6 +179,7 @@ describe('requests on a key', () => {
       async () => {
         await server.close(0)
         await start({ ...LIMITS, requestTimeoutMs: 600, headersTimeoutMs: 300 })
+        deferRequestTimeouts()
         const listening = new Set<Server>()
         const onRequest = (message: unknown): void => void listening.add((message as { server: Server }).server)
         subscribe('http.server.request.start', onRequest)

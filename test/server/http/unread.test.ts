@@ -6,8 +6,8 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
-import { deferIdleTimeouts } from './idle-timeouts.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
+import { deferIdleTimeouts } from './server-timeouts.ts'
 
 const LARGE_BYTES = 16 << 20
 
@@ -28,6 +28,7 @@ beforeEach(async () => {
 afterEach(async () => {
   for (const socket of sockets.splice(0)) socket.destroy()
   unsubscribe('net.server.socket', onAccept)
+  accepted.length = 0
   await server.close(0)
 })
 
@@ -46,13 +47,13 @@ const LARGE = 'GET /v1/kv/b/large HTTP/1.1\r\nHost: x\r\n\r\n'
 
 test('a connection with an unread response is closed', async () => {
   await client(LARGE)
-  expect(await connections()).toBe(1)
+  await expect.poll(() => accepted).toHaveLength(1)
   await expect.poll(connections).toBe(0)
 })
 
 test('it is also closed if a CONNECT follows, after which Node stops managing the connection', async () => {
   await client(`${LARGE}CONNECT example.org:443 HTTP/1.1\r\nHost: example.org:443\r\n\r\n`)
-  expect(await connections()).toBe(1)
+  await expect.poll(() => accepted).toHaveLength(1)
   await expect.poll(connections).toBe(0)
 })
 

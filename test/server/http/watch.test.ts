@@ -15,9 +15,9 @@ import { FEED_READERS_MAX } from '../../../src/server/service/limits.ts'
 import { TrafficMeter } from '../../../src/support/telemetry/traffic.ts'
 import { recordingLogger } from '../../helpers/recording-logger.ts'
 import { bodyOf, halfClosed, statusOf } from './exchange.ts'
-import { deferIdleTimeouts } from './idle-timeouts.ts'
 import { RECEIPT, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
+import { deferIdleTimeouts, deferRequestTimeouts } from './server-timeouts.ts'
 
 const OFTEN = { interval: 10 }
 const SSE = 'Accept: text/event-stream\r\n'
@@ -343,6 +343,7 @@ test('a client that leaves ends its watch', async () => {
 
 test('the timeouts of the server cut no long poll or stream', async () => {
   await start({ requestTimeoutMs: 1000, headersTimeoutMs: 1000, keepAliveMs: 50, unreadMs: 50 })
+  deferRequestTimeouts()
   const stopDeferring = deferIdleTimeouts()
   const clients = await openAll().finally(stopDeferring)
   // The server closes this connection only after all of its timeouts have passed for the others.
