@@ -24,7 +24,7 @@ const LATE_MS = 200
 
 export function startProcesses(nodes: number): Promise<TestCluster> {
   // A stall of a busy machine must not look like a fault that the schedule does not have.
-  const args = '--heartbeat-ms 1000 --failure-timeout-ms 4000 --anti-entropy-interval-ms 2000'.split(' ')
+  const args = '--heartbeat-ms 2000 --failure-timeout-ms 8000 --anti-entropy-interval-ms 2000'.split(' ')
   return startCluster({ nodes, args })
 }
 

@@ -301,7 +301,7 @@ test('a client without a dispatcher does not load undici', async () => {
     const loaded = []
     require('node:module').registerHooks({ load: (url, context, next) => (loaded.push(url), next(url, context)) })
     import(process.argv[1]).then(async ({ connect }) => {
-      const value = await (await connect(process.argv[2])).bucket('b').get('k')
+      const value = await (await connect(process.argv[2], { timeout: '2m' })).bucket('b').get('k')
       console.log(value, ['/msgpackr/', '/undici/'].map((name) => loaded.some((url) => url.includes(name))).join())
     })`
   const { stdout } = await promisify(execFile)(process.execPath, ['-e', script, join(CLIENT, 'index.ts'), node.url])

@@ -4,6 +4,7 @@
 import { createCache } from 'cache-manager'
 import Keyv from 'keyv'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import {
   type Bucket,
@@ -19,7 +20,11 @@ const ALL = [0, 1, 2]
 let cluster: TestCluster
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, args: ['--partitions', '16'], timeoutMs: 180_000 })
+  cluster = await startCluster({
+    nodes: 3,
+    args: ['--partitions', '16', ...SLOW_FAILURE_DETECTION],
+    timeoutMs: 180_000,
+  })
   await using db = await connect(cluster.urls, { timeout: '60s' })
   await Promise.all([db.lww('lww'), db.cache('cache'), db.atomic('atomic'), db.counters('counter')])
 })

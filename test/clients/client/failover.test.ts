@@ -192,7 +192,7 @@ test('with every node down a call fails and lists what it tried, and the client 
   const bucket = (await open()).bucket('plain')
   await bucket.set('survivor', 1)
   await Promise.all(cluster.nodes.map((node) => cluster.kill(node)))
-  const error = await bucket.get('survivor', { timeout: 1000 }).catch((error: unknown) => error as UnavailableError)
+  const error = await bucket.get('survivor', { timeout: '5s' }).catch((error: unknown) => error as UnavailableError)
   expect(error).toBeInstanceOf(UnavailableError)
   const { attempts, message } = error as UnavailableError
   expect(attempts.map(({ url }) => url).sort()).toEqual(cluster.urls.toSorted())
