@@ -11,6 +11,7 @@ import { WITHOUT_SETTINGS } from '../../scripts/harness/node-process.ts'
 import { until } from '../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { IS_RELEASE } from '../suites.ts'
+import { withSteadyLeaseOwners } from './integration/stalls.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 60_000 })
 
@@ -135,6 +136,7 @@ it('shortens a URL and redirects to it', async () => {
 it('asks the slow service once for many requests, and again after a change', async () => {
   const url = await serve('cache')
   const get = async (product: string): Promise<unknown> => (await fetch(`${url}/prices/${product}`)).json()
+  await withSteadyLeaseOwners(cluster, async () => {
   for (const body of await Promise.all(Array.from({ length: 20 }, () => get('tea'))))
     expect(body).toEqual({ price: 3, queries: 1 })
   expect([await get('cake'), await get('cake')]).toEqual([{ queries: 2 }, { queries: 2 }])
@@ -142,6 +144,7 @@ it('asks the slow service once for many requests, and again after a change', asy
   await expect.poll(() => get('tea'), { timeout: 60_000 }).toEqual({ price: 4, queries: 3 })
   const nextRun = await serve('cache')
   expect(await (await fetch(`${nextRun}/prices/tea`)).json()).toEqual({ price: 3, queries: 1 })
+  })
 })
 
 it('lets exactly five of many concurrent requests through', async () => {

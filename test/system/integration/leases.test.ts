@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { type Bucket, type ClientOptions, connect } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
+import { withSteadyLeaseOwners } from './stalls.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 })
 const SOON = { timeout: 60_000 }
@@ -50,6 +51,10 @@ async function storeExpired(key: string, body: string): Promise<void> {
     await expect.poll(async () => (await call(node, 'GET', `kv/pages/${key}`)).status, SOON).toBe(404)
 }
 
+function testOfOneHolder(title: string, check: () => Promise<void>): void {
+  test(title, () => withSteadyLeaseOwners(cluster, check))
+}
+
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 5, memory: true, args: ['--partitions', '32', ...SLOW_FAILURE_DETECTION] })
   await using db = await connect(cluster.urls, { timeout: '60s' })
@@ -58,7 +63,7 @@ beforeAll(async () => {
 afterAll(() => cluster.stop())
 
 describe('over HTTP', () => {
-  test('100 clients through five nodes cause one computation, and all get its value', async () => {
+  testOfOneHolder('100 clients through five nodes cause one computation, and all get its value', async () => {
     let computations = 0
     const client = async (node: number): Promise<string> => {
       const { text, token } = await read(node, 'home')
@@ -73,7 +78,7 @@ describe('over HTTP', () => {
     expect([...(await read(0, 'home')).headers.keys()].filter((name) => name.includes('meta'))).toEqual([])
   })
 
-  test('one waiter takes over from a dead holder', async () => {
+  testOfOneHolder('one waiter takes over from a dead holder', async () => {
     expect((await read(0, 'dead', { 'quorate-lease': '500ms' })).token).not.toBeNull()
     const replies = Array.from({ length: 10 }, (_, node) => read(node, 'dead'))
     await leaseWrite('dead', (await Promise.race(replies)).token, 'second')
@@ -87,14 +92,14 @@ describe('over HTTP', () => {
     expect((await call(3, 'GET', 'kv/pages/deleted?r=all')).status).toBe(404)
   })
 
-  test('within the stale window all get the value while one holds the lease', async () => {
+  testOfOneHolder('within the stale window all get the value while one holds the lease', async () => {
     await storeExpired('stale', 'old')
     const replies = await Promise.all(Array.from({ length: 20 }, (_, node) => read(node, 'stale')))
     expect(new Set(replies.map(({ text, headers }) => text + headers.get('quorate-stale')))).toEqual(new Set(['old?1']))
     expect(replies.filter(({ token }) => token).length).toBeLessThanOrEqual(1)
   })
 
-  test('a waiter gives up at its timeout, leaves with its connection, and learns of a negative entry', async () => {
+  testOfOneHolder('a waiter gives up at its timeout, leaves with its connection, and learns of a negative entry', async () => {
     const { token } = await read(0, 'absent')
     const late = await read(1, 'absent', { 'quorate-timeout': '1s' })
     expect([late.status, late.token, late.headers.get('retry-after')]).toEqual([404, null, '1'])
@@ -109,7 +114,7 @@ describe('over HTTP', () => {
     expect([await gone, negative.token, negative.headers.get('quorate-negative')]).toEqual(['gone', null, '?1'])
   })
 
-  test('a released lease passes on, and can then not be renewed', async () => {
+  testOfOneHolder('a released lease passes on, and can then not be renewed', async () => {
     const held = { 'quorate-lease-token': (await read(0, 'released')).token, 'quorate-lease': '60s' }
     expect((await call(1, 'POST', 'kv/pages/released/lease', held)).status).toBe(204)
     const next = read(2, 'released')
@@ -132,7 +137,7 @@ describe('over HTTP', () => {
     expect(codeOf(await call(0, 'GET', 'kv/plain/k', { 'quorate-lease': '1s' }))).toBe('409 lease-unsupported')
   })
 
-  test('a batch reads with leases without waiting, and writes with them', async () => {
+  testOfOneHolder('a batch reads with leases without waiting, and writes with them', async () => {
     const batch = async (...ops: object[]): Promise<Record<string, unknown>[]> => {
       const body = JSON.stringify({ ops: ops.map((op) => ({ bucket: 'pages', key: 'batched', ...op })) })
       const { text } = await call(0, 'POST', 'batch', { 'content-type': 'application/json' }, { body })
@@ -163,7 +168,7 @@ describe('getOrCompute', () => {
     return { compute, started: started.promise, ...result }
   }
 
-  test('computes once for many clients and callers, although it outlasts its lease', async () => {
+  testOfOneHolder('computes once for many clients and callers, although it outlasts its lease', async () => {
     const clients = await Promise.all([pages(), pages(), pages({ batch: false })])
     const compute = vi.fn(() => sleep(7000, 'slow'))
     const calls = clients.flatMap((bucket) => Array.from({ length: 30 }, () => bucket.getOrCompute('slow', compute)))
@@ -171,7 +176,7 @@ describe('getOrCompute', () => {
     expect(compute.mock.calls).toEqual([['slow']])
   })
 
-  test('lets callers in this and another client take over when the function throws', async () => {
+  testOfOneHolder('lets callers in this and another client take over when the function throws', async () => {
     const [a, b] = await Promise.all([pages(), pages()])
     const failing = gated()
     const first = a.getOrCompute('throws', failing.compute, { lease: 60 }).catch((error: unknown) => error)
@@ -184,7 +189,7 @@ describe('getOrCompute', () => {
     expect(compute).toHaveBeenCalledOnce()
   })
 
-  test('serves a stale value while it refreshes, and reports a failed refresh', async () => {
+  testOfOneHolder('serves a stale value while it refreshes, and reports a failed refresh', async () => {
     const bucket = await pages()
     await storeExpired('refreshed', '"old"')
     const onError = vi.fn()
@@ -202,7 +207,7 @@ describe('getOrCompute', () => {
     await expect.poll(() => bucket.get('refreshed'), SOON).toBe('new')
   })
 
-  test('remembers undefined', async () => {
+  testOfOneHolder('remembers undefined', async () => {
     const bucket = await pages()
     const compute = vi.fn(() => undefined)
     for (let i = 0; i < 3; i++) expect(await bucket.getOrCompute('nothing', compute)).toBeUndefined()
