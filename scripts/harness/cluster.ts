@@ -10,7 +10,7 @@ import { type Credentials, writeCredentials } from './credentials.ts'
 import { type Answer, type CallOptions, HttpClient, jsonBody, type Method } from './http-client.ts'
 import { type NodePlan, NodeProcess } from './node-process.ts'
 import type { PortPair } from './ports.ts'
-import { until } from './waiting.ts'
+import { HANG_MS, until } from './waiting.ts'
 
 export interface ClusterOptions {
   readonly nodes?: number
@@ -341,7 +341,7 @@ export class Cluster {
         refusal = body.toString()
         return status < 300
       }
-      await until(() => `the bucket is configured: ${refusal}`, isConfigured, 60_000, POLL_MS)
+      await until(() => `the bucket is configured: ${refusal}`, isConfigured, HANG_MS, POLL_MS)
     }
   }
 
@@ -378,7 +378,7 @@ export class Cluster {
   }
 
   /** Waits until no node reports another as unreachable. */
-  async whole(withinMs: number = 30_000): Promise<void> {
+  async whole(withinMs: number = HANG_MS): Promise<void> {
     let seen = ''
     await until(
       () => `all nodes can reach each other: ${seen}`,
@@ -397,7 +397,7 @@ export class Cluster {
   }
 
   /** Waits until no hints remain and no partition is bootstrapping, then triggers repair until no replicas differ. */
-  async quiet(withinMs: number = 60_000): Promise<void> {
+  async quiet(withinMs: number = HANG_MS): Promise<void> {
     await this.whole(withinMs)
     let left = ''
     await until(

@@ -15,12 +15,10 @@ import {
   withoutSettings,
 } from '../../src/tools/cli/processes/child-node.ts'
 import type { PortPair } from './ports.ts'
-import { until } from './waiting.ts'
+import { HANG_MS, until } from './waiting.ts'
 
 /** The entry point of this working tree. */
 export const MAIN: string = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
-export const READY_WITHIN_MS = 60_000
-const EXIT_WITHIN_MS = 60_000
 const POLL_MS = 20
 export const WITHOUT_SETTINGS: NodeJS.ProcessEnv = withoutSettings()
 
@@ -162,7 +160,7 @@ export class NodeProcess {
     if (run.running) setPriorityOf(run.pid, constants.priority.PRIORITY_NORMAL)
   }
 
-  async ready(withinMs: number = READY_WITHIN_MS): Promise<void> {
+  async ready(withinMs: number = HANG_MS): Promise<void> {
     if (this.#run === null) throw new Error(`${this.name} has not been started`)
     await this.#run.readyWithin(withinMs)
   }
@@ -201,7 +199,7 @@ export class NodeProcess {
     await until(
       () => `${this.name} exits after SIGTERM; its log ends:\n${this.logTail()}`,
       () => !this.running,
-      EXIT_WITHIN_MS,
+      HANG_MS,
       POLL_MS,
     )
     return this.exited

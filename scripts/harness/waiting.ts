@@ -2,6 +2,8 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 
+/** The limit of a wait that only a hang should reach, even on a slow and busy machine. */
+export const HANG_MS = 120_000
 const POLL_MS = 50
 
 /**
@@ -11,7 +13,7 @@ const POLL_MS = 50
 export async function until(
   what: string | (() => string),
   holds: () => boolean | Promise<boolean>,
-  withinMs: number,
+  withinMs: number = HANG_MS,
   pollMs: number = POLL_MS,
 ): Promise<void> {
   const giveUpAt = performance.now() + withinMs

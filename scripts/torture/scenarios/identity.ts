@@ -5,7 +5,7 @@
 import { cpSync, renameSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type NodeProcess, READY_WITHIN_MS } from '../../harness/node-process.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
 import { within } from '../../harness/waiting.ts'
 import { AuditedClient } from '../audited-client.ts'
 import { converge } from '../convergence.ts'
@@ -18,7 +18,7 @@ const WRITES_MIN = 40
 /** Long enough for heartbeats to tell the peers how far a node's WAL has advanced. */
 const REPORTED_WITHIN_MS = 1000
 /** Most of this time is the start of the process, so an impostor gets as long as a member does. */
-const REFUSED_WITHIN_MS = READY_WITHIN_MS
+const REFUSED_WITHIN_MS = 60_000
 
 export async function identity(options: ScenarioOptions): Promise<void> {
   const { short, random, verdict } = options

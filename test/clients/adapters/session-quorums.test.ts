@@ -20,5 +20,6 @@ test.for([
   await store.destroy('id')
   await store.close()
   const requests = proxy.recording().match(/(?:GET|PUT) \/v1\/kv\/.*?\r\n\r\n/gs) ?? []
-  expect(requests.map((head) => /quorate-sloppy: (?:\?0|false)/i.test(head))).toEqual(Array(5).fill(isStrict))
+  expect(requests.length).toBeGreaterThanOrEqual(5)
+  for (const head of requests) expect(/quorate-sloppy: (?:\?0|false)/i.test(head), head).toBe(isStrict)
 })

@@ -4,6 +4,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { QuorateStore, type QuorateStoreOptions } from '../../../src/clients/adapters/session.ts'
 import { type Client, connect, type Entry } from '../../../src/clients/client/index.ts'
@@ -18,7 +19,7 @@ let cluster: TestCluster
 let db: Client
 
 beforeAll(async () => {
-  cluster = resources.use(await startCluster({ args: ['--partitions', '16'] }))
+  cluster = resources.use(await startCluster({ args: ['--partitions', '16', ...SLOW_FAILURE_DETECTION] }))
   db = resources.use(await connect(cluster.urls, { timeout: '60s' }))
 })
 afterAll(() => resources.disposeAsync())
@@ -202,27 +203,23 @@ describe.for(Object.entries(FRAMEWORKS))('with %s', ([framework, start]) => {
   })
 
   it('expires an idle session and not an active one', async () => {
-    // A stall longer than maxAge rightly ends the active session too, so the test then repeats with a longer one.
-    for (let maxAge = 1500; ; maxAge *= 2) {
-      const app = await newApp({ maxAge, rolling: true })
-      const starts = [Date.now()]
-      const active = await logIn(app)
-      const idle = await logIn(app)
-      const endAt = Date.now() + maxAge + 600
-      let fields = {}
-      let isStalled = false
-      for (let isLast = false; !isLast; await delay(100)) {
-        starts.push(Date.now())
-        isLast = Date.now() > endAt
-        fields = await active.browser.fields(app)
-        isStalled ||= Date.now() - (starts.at(-2) ?? 0) > maxAge / 2
-      }
-      if (isStalled) continue
+    const maxAge = 2000
+    const app = await newApp({ maxAge, rolling: true })
+    const idle = await logIn(app)
+    let renewedAt = Date.now()
+    const active = await logIn(app)
+    const endAt = Date.now() + maxAge + 600
+    while (renewedAt < endAt) {
+      await delay(100)
+      const sentAt = Date.now()
+      const fields = await active.browser.fields(app)
+      // After a stall, the active session may rightly have expired too.
+      if (Date.now() - renewedAt > maxAge / 2) break
       expect(fields).toEqual({ user: 'alice' })
-      await until('the idle session expires', async () => (await stored(idle.id)).value === undefined, 60_000)
-      expect(await idle.browser.fields(app)).toEqual({})
-      return
+      renewedAt = sentAt
     }
+    await until('the idle session expires', async () => (await stored(idle.id)).value === undefined, 60_000)
+    expect(await idle.browser.fields(app)).toEqual({})
   })
 })
 

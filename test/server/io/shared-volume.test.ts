@@ -68,12 +68,15 @@ async function openOn(bootId: string | null, directory: string = path): Promise<
 
 const stampsIn = (directory: string): string[] => readdirSync(directory).filter((name) => name.includes('heartbeat'))
 
+/** Lets time pass until each stamp has been updated or removed. */
 async function letBeat(directory: string = path): Promise<void> {
-  const file = join(directory, stampsIn(directory)[0]!)
-  const { mtimeMs } = statSync(file)
-  while (statSync(file).mtimeMs === mtimeMs) {
-    vi.advanceTimersByTime(1000)
-    await new Promise((resolve) => setTimeout(resolve, 5))
+  for (const name of stampsIn(directory)) {
+    const modifiedAt = (): number | undefined => statSync(join(directory, name), { throwIfNoEntry: false })?.mtimeMs
+    const before = modifiedAt()
+    while (before !== undefined && modifiedAt() === before) {
+      vi.advanceTimersByTime(1000)
+      await new Promise((resolve) => setTimeout(resolve, 5))
+    }
   }
 }
 
@@ -130,11 +133,7 @@ test('one of several hosts gets a silent lock', async () => {
   await openOn('a')
   // Each reads its boot id when it needs it, so every call gets a new one.
   vi.spyOn(host, 'bootId', 'get').mockImplementation(() => `host${Math.random().toString(16).slice(2)}`)
-  host.duringWait = async () => {
-    if (readdirSync(path).includes('.lock.1')) return
-    vi.advanceTimersByTime(1000)
-    await new Promise((resolve) => setTimeout(resolve, 50))
-  }
+  host.duringWait = () => readdirSync(path).includes('.lock.1') || letBeat()
   const outcomes = await Promise.allSettled(Array.from({ length: 3 }, () => FileDisk.open(path)))
   const opened = outcomes.filter((outcome) => outcome.status === 'fulfilled')
   for (const { value } of opened) await value.close()

@@ -274,6 +274,10 @@ test('a member logs its share of a deletion that is spread over the cluster', as
 })
 
 test('a slow request gets one line, within a budget, unless it waits on purpose or has low priority', async () => {
+  // On the stepped clock, a request can otherwise take no time at all.
+  const now = performance.now.bind(performance)
+  let readings = 0
+  using _now = vi.spyOn(performance, 'now').mockImplementation(() => now() + 1e-6 * readings++)
   const node = await startNode()
   const { ask, redis, lines } = await serve(node, { slowMs: EVERY_REQUEST_MS })
   await node.putBucket('redis-0', { conflict: 'lww', eviction: true, changesSeconds: 60 })

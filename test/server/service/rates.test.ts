@@ -30,7 +30,8 @@ async function serve(given?: TestNode) {
   const clock = { ms: 0 }
   const logger = recordingLogger()
   const audit = new AuditLog(logger, () => performance.now())
-  const access = new AccessControl((token) => token, audit, { ...NODE_EVENT_LOOP, monotonic: () => clock.ms })
+  const loop = { ...NODE_EVENT_LOOP, monotonic: () => clock.ms }
+  const access = new AccessControl((token) => token, audit, loop)
   const setRate = (rate: number | undefined, scopes = ['write:*']): void =>
     access.setTokens([
       { name: 'ops', hash: 'ops', scopes: ['admin'] },
@@ -80,7 +81,7 @@ async function serve(given?: TestNode) {
   }
   await node.putBucket('b', { conflict: 'atomic', changesSeconds: 60 })
   return {
-    ...{ node, clock, rate, setRate, open, ask, puts, client, logger, traffic, url: http.address, respPort: resp.port },
+    ...{ node, clock, loop, rate, setRate, open, ask, puts, client, logger, traffic, url: http.address, respPort: resp.port },
     /** Leaves a debt of a little more than `seconds`. */
     overdraw: (seconds = 0) => rate.charge(RATE * (1 + seconds) + 1),
     pay,
@@ -155,7 +156,9 @@ test.each(['', '&values=true'])(
 )
 
 test('concurrent large listings do not pass together, and concurrent small ones are not refused', async () => {
-  const { ask, puts, pay } = await serve()
+  const { ask, puts, pay, loop } = await serve()
+  // No deposit lapses and no wait ends, however long a listing takes.
+  loop.after = () => {}
   const passing = async (count: number, query: string): Promise<number> => {
     pay()
     const answers = await Promise.all(Array.from({ length: count }, () => ask('tenant', 'GET', `kv/b?${query}`)))
@@ -163,8 +166,7 @@ test('concurrent large listings do not pass together, and concurrent small ones 
   }
   await ask('ops', 'POST', 'batch', puts(200))
   expect(await passing(4, 'limit=1')).toBe(4)
-  // On a busy machine, a deposit may lapse before its listing ends.
-  for (let round = 0; round < 2; round++) expect(await passing(16, 'limit=200')).toBeOneOf([1, 2, 3, 4])
+  for (let round = 0; round < 2; round++) expect(await passing(16, 'limit=200')).toBe(1)
 })
 
 test('renewals and releases pass in debt and are counted, but no other write passes with them', async () => {
@@ -289,13 +291,15 @@ test('callers counts the refusals on every member, also those of batches', async
 
 test('the Node client waits within its timeout, even with failFast, and keeps its lock meanwhile', async () => {
   const { client, overdraw, pay, refused, node, rate } = await serve()
-  const db = client({ failFast: true, timeout: '20s' })
+  const db = client({ failFast: true, timeout: '60s' })
   const bucket = db.bucket('b')
+  overdraw(100)
+  const error = { name: 'UnavailableError', code: 'rate-limited', outcome: 'not-applied' }
+  await expect(bucket.set('k', 1, { timeout: '30s' })).rejects.toMatchObject(error)
+  expect(refused()).toBe(true)
+  pay()
   const lock = await bucket.lock('leader', { ttl: '2s' })
   overdraw()
-  const error = { name: 'UnavailableError', code: 'rate-limited', outcome: 'not-applied' }
-  await expect(bucket.set('k', 1, { timeout: 900 })).rejects.toMatchObject(error)
-  expect(refused()).toBe(true)
   // These make a batch that is too large to be searched for renewals.
   const writes = Promise.all(Array.from({ length: 20 }, (_, at) => bucket.set(`k${at}`, 'x'.repeat(8000))))
   // Only renewals are charged, and four of them take longer than the TTL.

@@ -68,8 +68,8 @@ export function clockContract(name: string, subject: () => ClockSubject): void {
       const controller = new AbortController()
       const started = clock.monotonic()
       clock.after(5, () => controller.abort())
-      await complete(sleep(clock, 20_000, controller.signal))
-      expect(clock.monotonic() - started).toBeLessThan(15_000)
+      await complete(sleep(clock, 3_600_000, controller.signal))
+      expect(clock.monotonic() - started).toBeLessThan(1_800_000)
     })
 
     test('monotonic time does not go back, and now is wall time in milliseconds', async () => {

@@ -3,6 +3,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { configure, keyUrl, send } from './stored-values.ts'
@@ -21,7 +22,7 @@ function filesWith(text: string): string[] {
 }
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 2, timeoutMs: WITHIN.timeout })
+  cluster = await startCluster({ nodes: 2, args: SLOW_FAILURE_DETECTION })
 }, WITHIN.timeout)
 afterAll(() => cluster.stop())
 

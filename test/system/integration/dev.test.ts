@@ -6,6 +6,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { listenIfFree } from '../../../src/tools/cli/processes/free-ports.ts'
@@ -102,7 +103,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     const basePort = await freeBasePort(5)
     const data = newFolder()
     await using _taken = await listenIfFree('127.0.0.1', basePort + 19)
-    const first = await dev(5, basePort, '--data', data)
+    const first = await dev(5, basePort, '--data', data, '--', ...SLOW_FAILURE_DETECTION)
     expect(first.stdout()).toContain(`Redis clients: ${[9, 29, 39, 49].map((above) => basePort + above).join(', ')}\n`)
     using sentinel = await RawClient.connect(basePort + 9)
     expect(await sentinel.send('ROLE')).toContain('$sentinel')
@@ -128,7 +129,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     expect(first.nodes.filter(({ pid }) => alive(pid))).toEqual([])
     expect(readdirSync(data).filter((file) => file.endsWith('.pid'))).toEqual([])
 
-    const second = await dev(5, basePort, '--data', data)
+    const second = await dev(5, basePort, '--data', data, '--', ...SLOW_FAILURE_DETECTION)
     expect(second.nodes).toHaveLength(5)
     expect(await (await fetch(`${second.nodes[4]?.url}${path}`)).text()).toBe('good day')
     second.process.kill('SIGINT')

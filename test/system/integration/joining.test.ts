@@ -5,6 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { NodeProcess } from '../../../scripts/harness/node-process.ts'
 import { freePorts, type PortPair } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
@@ -32,7 +33,7 @@ const logOf = (node: NodeProcess): string => readFileSync(node.plan.logFile, 'ut
 function start(index: number, ...more: string[]): NodeProcess {
   const name = `node-${index}`
   const logFile = join(scratch, `${nodes.length}.log`)
-  const node = NodeProcess.at(name, ports[index]!, join(scratch, name), ['--partitions', '8', ...more], { logFile })
+  const node = NodeProcess.at(name, ports[index]!, join(scratch, name), ['--partitions', '8', ...SLOW_FAILURE_DETECTION, ...more], { logFile })
   nodes.push(node)
   node.start()
   return node

@@ -3,6 +3,7 @@
 
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import {
   cpSync,
   existsSync,
@@ -116,7 +117,8 @@ it('installs, and runs dev, put, get and bench', { timeout: TIMEOUT_MS }, async 
   expect(await quorate('completion', 'bash')).toContain("'quorate simulate --merge') offer=files")
 
   const port = await freeBasePort(2)
-  const dev = spawn(command, ['dev', '--nodes', '2', '--base-port', String(port)], { cwd: project, env })
+  const flags = ['--nodes', '2', '--base-port', String(port), '--', ...SLOW_FAILURE_DETECTION]
+  const dev = spawn(command, ['dev', ...flags], { cwd: project, env })
   const exited = once(dev, 'exit')
   let output = ''
   for (const stream of [dev.stdout, dev.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()))

@@ -107,14 +107,16 @@ test('two processes share the ports and the budgets, are restarted, and stop on 
     expect(String(await redis.send('INCR', 'count'))).toBe(`:${count}`)
   }
 
-  expect(warnings).toEqual([expect.stringMatching(/16 of 16 partitions .* one host \(n\).* Add hosts/)])
+  // A busy machine can add a warning about a slow member.
+  const ofOneHost = warnings.filter((warning) => warning.includes('one host'))
+  expect(ofOneHost).toEqual([expect.stringMatching(/16 of 16 partitions .* one host \(n\).* Add hosts/)])
   await expect
     .poll(() => logOf(node), { timeout: WITHIN_MS })
-    .toContainEqual(expect.objectContaining({ node: 'n.p2', level: 'warn', msg: warnings[0] }))
+    .toContainEqual(expect.objectContaining({ node: 'n.p2', level: 'warn', msg: ofOneHost[0] }))
   const shown = await runCli(['cluster', '--url', url])
   expect(shown.stdout).toMatch(/^host\s+name.*\nn\s+n\s.*\nn\s+n\.p2\s/i)
   expect(shown.stderr).toContain('2 members on 1 host')
-  expect(shown.stderr).toContain(warnings[0])
+  expect(shown.stderr).toContain(ofOneHost[0])
 
   expect(await put(url, 'kept', 'value')).toBe(201)
   process.kill(pidsOf(node, 'n.p2')[0]!, 'SIGKILL')

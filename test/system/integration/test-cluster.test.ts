@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { existsSync, rmSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 
@@ -27,7 +28,7 @@ function isAlive(pid: number): boolean {
 describe('a cluster of three nodes', { timeout: TIMEOUT_MS }, () => {
   let cluster: TestCluster
   beforeAll(async () => {
-    cluster = await startCluster({ args: ({ index }) => ['--zone', `zone-${index}`, '--partitions', '16'] })
+    cluster = await startCluster({ args: ({ index }) => ['--zone', `zone-${index}`, '--partitions', '16', ...SLOW_FAILURE_DETECTION] })
   }, TIMEOUT_MS)
   afterAll(() => cluster.stop())
 

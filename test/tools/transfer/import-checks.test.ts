@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import type { ExportRecord } from '../../../src/support/export-record.ts'
 import type { Bucket } from '../../../src/tools/transfer/buckets.ts'
@@ -76,6 +76,7 @@ test('a second file replaces the items at its positions only with --overwrite', 
 })
 
 test('a key of a cache counts as due only if it expires before a listing can end', () => {
+  using _now = vi.spyOn(Date, 'now').mockReturnValue(Date.now())
   const expiries = new Expiries({ settings: { ttlSeconds: 1 } } as unknown as Bucket, undefined)
   for (const expiresAtMs of [undefined, Date.now() + 4000, Date.now() + 3_600_000, Date.now() - 1000])
     expiries.add({ key: 'k', values: [{ expiresAtMs }] } as unknown as ExportRecord)

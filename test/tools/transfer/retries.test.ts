@@ -1,7 +1,7 @@
 // A failure that lies in the node or in a proxy is retried, and never costs an export a key.
 
 import { pack, unpack } from 'msgpackr'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { fakeCluster, fakeNode, pageOfLines, problem, type Reply, runCli, saying, type Seen } from '../cli/fake-node.ts'
 
 test.each<[string, Reply]>([
@@ -21,15 +21,21 @@ test.each<[string, Reply]>([
   expect(ran).toEqual({ status: 0, stdout: saying('the value'), stderr: '' })
 })
 
-/** A node that refuses the writes of a batch as it does after a pause, except those that `accepts` allows. */
-async function importInto(accepts: (index: number) => boolean, count: number) {
+/**
+ * A node that refuses the writes of a batch as it does after a pause, except those that `accepts` allows. The clock of
+ * `--retry-for` advances by a second with each batch, and otherwise stands still.
+ */
+async function importInto(accepts: (index: number, seconds: number) => boolean, count: number) {
+  let seconds = 0
+  using _now = vi.spyOn(performance, 'now').mockImplementation(() => 1000 * seconds)
   const cluster = { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], buckets: [], keys: [] }
   const settings = { n: 1, r: 1, w: 1, conflict: 'siblings' }
   const written = { status: 201, receipt: 'guarantee="strict", ring=1' }
   const node = await fakeNode(({ url, body }) => {
     if (!url.startsWith('/v1/batch')) return { status: 200, body: { ...cluster, ...settings } }
     const { ops } = unpack(body) as { ops: { key: string }[] }
-    const results = ops.map(({ key }) => (accepts(Number(key)) ? written : problem(503, 'not-ready').body))
+    seconds++
+    const results = ops.map(({ key }) => (accepts(Number(key), seconds) ? written : problem(503, 'not-ready').body))
     return { status: 200, body: pack({ results }) }
   })
   onTestFinished(() => node.close())
@@ -40,9 +46,7 @@ async function importInto(accepts: (index: number) => boolean, count: number) {
 }
 
 test('an import outlasts --retry-for while a slow node accepts more and more of a batch', async () => {
-  let startedAt: number | undefined
-  const accepts = (index: number) => performance.now() - (startedAt ??= performance.now()) >= index * 250
-  expect(await importInto(accepts, 24)).toMatchObject({ status: 0, stored: 24, failed: 0 })
+  expect(await importInto((index, seconds) => index < seconds, 8)).toMatchObject({ status: 0, stored: 8, failed: 0 })
 })
 
 test('an import gives up on the rest of a batch once the node accepts no more of it', async () => {
