@@ -50,7 +50,7 @@ test.for([
   ['node-4 warn the storage is full {"why":"the disk has no space for the WAL"}', false],
 ] as const)('"%s" is left out of a trace: %s', ([event, isLeftOut]) => expect(isDetail(event)).toBe(isLeftOut))
 
-test("the printed replay command traces a mutant's violation", { timeout: 120_000 }, async () => {
+test("the printed replay command traces a mutant's violation", async () => {
   const found = await simulate('--mutant', 'last-write-wins', '--seeds', '7..30', '--stop-first', '--jobs', '1')
   const [, again = ''] = /replay: npm run simulate -- (.+) --trace$/m.exec(found.stdout) ?? []
   const { status, stdout } = await simulate(...again.split(' '), '--trace')
@@ -63,13 +63,9 @@ test("the printed replay command traces a mutant's violation", { timeout: 120_00
 })
 
 if (IS_RELEASE)
-  test(
-    'the seed in the documented shrink example violates the guarantee that it names',
-    { timeout: 120_000 },
-    async () => {
-      const line = /^npm run simulate -- (--mutant .+) --shrink --guarantee (\w+)/m
-      const [, args = '', guarantee = ''] = line.exec(readFileSync('test/README.md', 'utf8')) ?? []
-      const { status, stdout } = await simulate(...args.split(' '))
-      expect([stdout, status]).toEqual([expect.stringContaining(guarantee), 1])
-    },
-  )
+  test('the seed in the documented shrink example violates the guarantee that it names', async () => {
+    const line = /^npm run simulate -- (--mutant .+) --shrink --guarantee (\w+)/m
+    const [, args = '', guarantee = ''] = line.exec(readFileSync('test/README.md', 'utf8')) ?? []
+    const { status, stdout } = await simulate(...args.split(' '))
+    expect([stdout, status]).toEqual([expect.stringContaining(guarantee), 1])
+  })

@@ -32,38 +32,34 @@ describe('crash points', () => {
     (name) => IS_RELEASE || !OF_MEMBERS.has(name) || name === 'joining',
   )
 
-  test.each(workloads)(
-    '%s: recovery keeps all acknowledged data, invents none and keeps working',
-    { timeout: 120_000 },
-    async (workload) => {
-      const { operations, metrics } = await judge.baseline(workload)
-      const all = await judge.points(workload)
-      const sample = Math.ceil((SAMPLES[workload] ?? NaN) / (IS_RELEASE ? 1 : 8))
-      const points = await judge.points(workload, sample)
-      const failures: string[] = []
-      for (const point of points) {
-        const failure = await judge.judge(point)
-        if (failure) failures.push(`${replayOf(point)}: ${failure.operation}: ${failure.what}`)
-      }
-      expect(failures).toEqual([])
-      expect(points.length).toBe(sample)
-      console.log(`${workload}: ${points.length} of ${all.length} crashes, ${operations.length} operations`)
-      expect(operations.length).toBeGreaterThan(100)
-      if (OF_HINTS.has(workload)) expect(metrics['hints delivered']).toBeGreaterThan(0)
-      if (OF_BULK.has(workload)) expect(metrics['keys packed']).toBeGreaterThan(10)
-      if (workload === 'values')
-        for (const metric of ['bytes spilled', 'bytes compacted', 'value files removed'])
-          expect(metrics[metric]).toBeGreaterThan(5)
-      if (OF_MEMBERS.has(workload)) return
-      // The workload must be substantial and include every kind of disk operation.
-      expect(operations.length).toBeGreaterThan(200)
-      expect(all.length).toBeGreaterThan(1500)
-      expect(metrics['checkpoints']).toBeGreaterThanOrEqual(3)
-      for (const kind of ['list', 'open', 'read', 'append', 'sync', 'truncate', 'rename', 'remove', 'sync-directory'])
-        if (kind !== 'truncate' || (workload !== 'filling' && workload !== 'large'))
-          expect(operations.some((operation) => operation.startsWith(kind))).toBe(true)
-    },
-  )
+  test.each(workloads)('%s: recovery keeps all acknowledged data, invents none and keeps working', async (workload) => {
+    const { operations, metrics } = await judge.baseline(workload)
+    const all = await judge.points(workload)
+    const sample = Math.ceil((SAMPLES[workload] ?? NaN) / (IS_RELEASE ? 1 : 8))
+    const points = await judge.points(workload, sample)
+    const failures: string[] = []
+    for (const point of points) {
+      const failure = await judge.judge(point)
+      if (failure) failures.push(`${replayOf(point)}: ${failure.operation}: ${failure.what}`)
+    }
+    expect(failures).toEqual([])
+    expect(points.length).toBe(sample)
+    console.log(`${workload}: ${points.length} of ${all.length} crashes, ${operations.length} operations`)
+    expect(operations.length).toBeGreaterThan(100)
+    if (OF_HINTS.has(workload)) expect(metrics['hints delivered']).toBeGreaterThan(0)
+    if (OF_BULK.has(workload)) expect(metrics['keys packed']).toBeGreaterThan(10)
+    if (workload === 'values')
+      for (const metric of ['bytes spilled', 'bytes compacted', 'value files removed'])
+        expect(metrics[metric]).toBeGreaterThan(5)
+    if (OF_MEMBERS.has(workload)) return
+    // The workload must be substantial and include every kind of disk operation.
+    expect(operations.length).toBeGreaterThan(200)
+    expect(all.length).toBeGreaterThan(1500)
+    expect(metrics['checkpoints']).toBeGreaterThanOrEqual(3)
+    for (const kind of ['list', 'open', 'read', 'append', 'sync', 'truncate', 'rename', 'remove', 'sync-directory'])
+      if (kind !== 'truncate' || (workload !== 'filling' && workload !== 'large'))
+        expect(operations.some((operation) => operation.startsWith(kind))).toBe(true)
+  })
 
   test('with one variant per point, still cover the moments before and after every disk operation and use every variant', async () => {
     const { operations } = await judge.baseline('records')
@@ -123,7 +119,7 @@ describe('crash points', () => {
   })
 
   if (IS_RELEASE)
-    test('run from the command line in worker processes', { timeout: 60_000 }, async () => {
+    test('run from the command line in worker processes', async () => {
       const of = ['--crash-points', '--workload', 'hints', '--sample', '6']
       const all = await runScript('scripts/simulate/run.ts', ...of)
       expect(all.stdout).toMatch(/^hints +\d+ +\d+ +6 +0$/m)

@@ -30,27 +30,23 @@ test('the end of a slow-disk fault does not end an overlapping full-disk fault',
   expect(disk.faults).toEqual(NO_DISK_FAULTS)
 })
 
-test(
-  'the failed-read fault makes reads fail, and the report lists unused kinds with a zero',
-  { timeout: 60_000 },
-  async () => {
-    const plan = {
-      ...planOf(2),
-      memory: false,
-      lossesMax: 1,
-      ownLevels: false,
-      faults: ['failed-read', 'isolate'],
-    } as const
-    const result = await runSeed(2, {
-      plan: { ...plan, buckets: plan.buckets.slice(0, 2), repairOptions: DEFAULT_REPAIR_OPTIONS },
-    })
-    expect(result.violations).toEqual([])
-    expect(result.effects['reads failed']).toBeGreaterThan(0)
-    expect(new Report([result, result]).text).toMatch(/^ +wipe +0$/m)
-  },
-)
+test('the failed-read fault makes reads fail, and the report lists unused kinds with a zero', async () => {
+  const plan = {
+    ...planOf(2),
+    memory: false,
+    lossesMax: 1,
+    ownLevels: false,
+    faults: ['failed-read', 'isolate'],
+  } as const
+  const result = await runSeed(2, {
+    plan: { ...plan, buckets: plan.buckets.slice(0, 2), repairOptions: DEFAULT_REPAIR_OPTIONS },
+  })
+  expect(result.violations).toEqual([])
+  expect(result.effects['reads failed']).toBeGreaterThan(0)
+  expect(new Report([result, result]).text).toMatch(/^ +wipe +0$/m)
+})
 
-test('the keys of one call meet different faults', { timeout: 60_000 }, async () => {
+test('the keys of one call meet different faults', async () => {
   const settings = { ...DEFAULT_BUCKET, conflict: 'lww', w: 'all', sloppy: false } as const
   const plan = {
     ...planOf(1),

@@ -27,7 +27,7 @@ async function violationsWith(spoil: (node: QuorateNode) => void): Promise<strin
   return violations.map(({ guarantee, what }) => `${guarantee} ${what}`)
 }
 
-describe('followers', { timeout: 60_000 }, () => {
+describe('followers', () => {
   test('are in about a third of the seeds, and not in those that other tests name', () => {
     const hasThem = (seed: number): boolean => planOf(seed).followers !== null
     const count = Array.from({ length: 300 }, (_, seed) => seed).filter(hasThem).length

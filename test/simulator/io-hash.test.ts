@@ -15,7 +15,7 @@ test('the I/O hash depends on the time, the channel and the bytes', () => {
   expect(hashOf(1, 'a', 'x')).toBe(hashes[0])
 })
 
-test('trace text changes the history hash of a seed but not its I/O hash', { timeout: 120_000 }, async () => {
+test('trace text changes the history hash of a seed but not its I/O hash', async () => {
   const short = { activeUntilMs: 1500 }
   const plain = await runSeed(7, short)
   const reworded = await runSeed(7, { ...short, onWorld: (world) => world.trace('one more line') })

@@ -58,7 +58,7 @@ function textOfG21(violations: SeedResult['violations']): string {
   return violations.flatMap(({ guarantee, what }) => (guarantee === 'G21' ? what : [])).join('\n')
 }
 
-describe('values on disk', { timeout: 60_000 }, () => {
+describe('values on disk', () => {
   test('are in about a third of the seeds, and not in those that other tests name', () => {
     const hasThem = (seed: number): boolean => planOf(seed).valueLimits !== null
     const count = Array.from({ length: 300 }, (_, seed) => seed).filter(hasThem).length

@@ -3,6 +3,6 @@
 import { expect, test } from 'vitest'
 import { runScript } from './run-script.ts'
 
-test('a script waits for a worker that is slow to exit', { timeout: 60_000 }, async () => {
+test('a script waits for a worker that is slow to exit', async () => {
   expect(await runScript('test/simulator/slow-worker.ts')).toMatchObject({ status: 0, stdout: 'done' })
 })

@@ -5,15 +5,13 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../scripts/harness/cluster.ts'
 import { WITHOUT_SETTINGS } from '../../scripts/harness/node-process.ts'
 import { until } from '../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import { IS_RELEASE } from '../suites.ts'
 import { withSteadyLeaseOwners } from './integration/stalls.ts'
-
-vi.setConfig({ testTimeout: 180_000, hookTimeout: 60_000 })
 
 const options = {
   cwd: resolve(import.meta.dirname, '../..'),
@@ -46,7 +44,6 @@ async function serve(example: string, env: object = {}): Promise<string> {
   await until(
     () => `it listens: ${output}`,
     () => url() !== undefined || npm.exitCode !== null,
-    120_000,
   )
   expect(npm.exitCode, output).toBeNull()
   return url() ?? ''
@@ -137,13 +134,13 @@ it('asks the slow service once for many requests, and again after a change', asy
   const url = await serve('cache')
   const get = async (product: string): Promise<unknown> => (await fetch(`${url}/prices/${product}`)).json()
   await withSteadyLeaseOwners(cluster, async () => {
-  for (const body of await Promise.all(Array.from({ length: 20 }, () => get('tea'))))
-    expect(body).toEqual({ price: 3, queries: 1 })
-  expect([await get('cake'), await get('cake')]).toEqual([{ queries: 2 }, { queries: 2 }])
-  expect((await fetch(`${url}/prices/tea/4`, { method: 'PUT' })).status).toBe(204)
-  await expect.poll(() => get('tea'), { timeout: 60_000 }).toEqual({ price: 4, queries: 3 })
-  const nextRun = await serve('cache')
-  expect(await (await fetch(`${nextRun}/prices/tea`)).json()).toEqual({ price: 3, queries: 1 })
+    for (const body of await Promise.all(Array.from({ length: 20 }, () => get('tea'))))
+      expect(body).toEqual({ price: 3, queries: 1 })
+    expect([await get('cake'), await get('cake')]).toEqual([{ queries: 2 }, { queries: 2 }])
+    expect((await fetch(`${url}/prices/tea/4`, { method: 'PUT' })).status).toBe(204)
+    await expect.poll(() => get('tea')).toEqual({ price: 4, queries: 3 })
+    const nextRun = await serve('cache')
+    expect(await (await fetch(`${nextRun}/prices/tea`)).json()).toEqual({ price: 3, queries: 1 })
   })
 })
 

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import type { ConnectionOptions } from '../../../src/clients/adapters/bucket-connection.ts'
@@ -15,8 +15,6 @@ import quorateDriver from '../../../src/clients/adapters/unstorage.ts'
 import { formatAuthFile, hashToken, newToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { AuthError, type Client, connect, UnavailableError } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
-
-vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 })
 
 /** Each writes "hello" through a new adapter and reads it back. */
 const ROUND_TRIPS = {
@@ -186,6 +184,6 @@ it('creates buckets with a member down, and without a majority fails with the ca
   expect(written).toMatchObject({ reason: expect.any(UnavailableError) as unknown })
   expect(written).toMatchObject({ reason: { message: expect.stringContaining('node-2') as unknown } })
   await cluster.restart(2)
-  await until('the adapter works', () => keyv.set('key', 'hello').catch(() => false), 60_000)
+  await until('the adapter works', () => keyv.set('key', 'hello').catch(() => false))
   expect(await admin.bucketSettings('late')).toMatchObject({ conflict: 'lww' })
 })

@@ -9,8 +9,6 @@ import quorateDriver from '../../../src/clients/adapters/unstorage.ts'
 import type { Bucket } from '../../../src/clients/client/index.ts'
 import { serve } from '../client/served-node.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 describe('sessions', () => {
   const sessionOf = (user: string): object => ({ cookie: {}, user })
 

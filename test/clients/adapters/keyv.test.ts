@@ -12,7 +12,6 @@ import { startCluster, type TestCluster } from '../../../src/tools/testing/index
 import { loadKeyvSuite } from './keyv-suite.ts'
 
 const { afterAll, beforeAll, describe, expect, it, vi } = vitest
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
 
 const ODD_KEYS = [
   '.',
@@ -117,7 +116,7 @@ describe.for(Object.entries(VERSIONS))('%s', ([version, create]) => {
     ])
     const bucket = db.bucket(version, { codec: 'text' })
     const listed = () => Array.fromAsync(bucket.entries({ prefix: 'ttl/' }))
-    await until('the short value expires', async () => (await listed()).length === 2, 60_000)
+    await until('the short value expires', async () => (await listed()).length === 2)
     const expiresAtMs = (await listed()).find(({ key }) => key.endsWith('hour'))?.expiresAt?.getTime()
     expect(expiresAtMs).toBeGreaterThan(before + 3_590_000)
     expect(expiresAtMs).toBeLessThan(Date.now() + 3_610_000)

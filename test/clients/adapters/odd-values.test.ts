@@ -4,15 +4,13 @@
 import Keyv6 from 'keyv'
 import Keyv5 from 'keyv5'
 import { createStorage } from 'unstorage'
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { QuorateStore } from '../../../src/clients/adapters/session.ts'
 import { storedKey } from '../../../src/clients/adapters/stored-keys.ts'
 import quorateDriver from '../../../src/clients/adapters/unstorage.ts'
 import type { Client } from '../../../src/clients/client/index.ts'
 import { serve } from '../client/served-node.ts'
-
-vi.setConfig({ testTimeout: 60_000 })
 
 const LONG_KEY = 'k'.repeat(2000)
 const STRUCTURED = 'application/x-v8-serialized'

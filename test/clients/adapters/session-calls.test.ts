@@ -132,7 +132,7 @@ test.for(['admin', 'wrong'])(
     const returned = ['ann', 'bob', 'cy'].flatMap((user) =>
       current.run(user, () => callEach(store, ID, (error) => seen.push([current.getStore() === user, error === null]))),
     )
-    await expect.poll(() => seen.length, { timeout: 30_000 }).toBe(returned.length)
+    await expect.poll(() => seen.length).toBe(returned.length)
     expect(seen).toEqual(returned.map(() => [true, token === 'admin']))
     expect(new Set(returned)).toEqual(new Set([undefined]))
   },

@@ -7,8 +7,6 @@ import { QuorateStore } from '../../../src/clients/adapters/session.ts'
 import { type Bucket, type Client, UnavailableError } from '../../../src/clients/client/index.ts'
 import { serve } from '../client/served-node.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 const LOGGED_IN = revise(EMPTY_RECORD, { cookie: {}, user: 'ann' }, 1)
 const LOGGED_OUT = { cookie: {}, __fastifySessionMetadata: { generation: 'out' } }
 const ROTATED = { cookie: {}, __fastifySessionMetadata: { generation: 'rotated' }, user: 'ann' }

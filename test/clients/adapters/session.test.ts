@@ -11,8 +11,6 @@ import { type Client, connect, type Entry } from '../../../src/clients/client/in
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { type App, type AppOptions, Browser, FRAMEWORKS, Gate } from './session-apps.ts'
 
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
-
 const HOUR_MS = 3_600_000
 const resources = new AsyncDisposableStack()
 let cluster: TestCluster
@@ -198,7 +196,7 @@ describe.for(Object.entries(FRAMEWORKS))('with %s', ([framework, start]) => {
       const { browser, id } = await logIn(app)
       const first = await expiryOf(id)
       expect(first).toBeLessThan(Date.now() + ttlMs + 60_000)
-      await until('the expiry moves', async () => (await browser.send(app), (await expiryOf(id)) > first + 100), 60_000)
+      await until('the expiry moves', async () => (await browser.send(app), (await expiryOf(id)) > first + 100))
     }
   })
 
@@ -218,7 +216,7 @@ describe.for(Object.entries(FRAMEWORKS))('with %s', ([framework, start]) => {
       expect(fields).toEqual({ user: 'alice' })
       renewedAt = sentAt
     }
-    await until('the idle session expires', async () => (await stored(idle.id)).value === undefined, 60_000)
+    await until('the idle session expires', async () => (await stored(idle.id)).value === undefined)
     expect(await idle.browser.fields(app)).toEqual({})
   })
 })
@@ -320,7 +318,7 @@ describe('used directly', () => {
     const [left, right] = [side(0), side(1)]
     await left.set('s', { cookie: {}, user: 'alice' })
     await db.bucket('split').get('s', { r: 'all' })
-    await until('the other side has the session', async () => (await right.get('s')) !== null, 60_000)
+    await until('the other side has the session', async () => (await right.get('s')) !== null)
     await left.set('rotated', { cookie: {} })
     await db.bucket('split').get('rotated', { r: 'all' })
     await cluster.partition([0])
@@ -330,7 +328,7 @@ describe('used directly', () => {
     await left.destroy('s')
     await right.set('s', Object.assign((await right.get('s')) ?? {}, { cart: 1 }))
     await cluster.heal()
-    await until('the logout reaches the other side', async () => (await right.get('s')) === null, 60_000)
+    await until('the logout reaches the other side', async () => (await right.get('s')) === null)
     expect(await left.get('s')).toBeNull()
   })
 })

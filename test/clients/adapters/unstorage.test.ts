@@ -1,12 +1,10 @@
 // The unstorage driver under a real storage.
 
 import { createStorage, type Storage } from 'unstorage'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { until } from '../../../scripts/harness/waiting.ts'
 import quorateDriver, { type QuorateDriverOptions } from '../../../src/clients/adapters/unstorage.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
 
 const resources = new AsyncDisposableStack()
 let cluster: TestCluster
@@ -59,7 +57,7 @@ it('expires items after their own TTL or the driver’s', async () => {
   const storage = open({ base: 'ttl', ttl: 3600 })
   await storage.setItem('default', 1)
   await storage.setItem('short', 1, { ttl: 0.05 })
-  await until('the item expires', async () => !(await storage.hasItem('short')), 60_000)
+  await until('the item expires', async () => !(await storage.hasItem('short')))
   const { ttl, mtime } = await storage.getMeta('default')
   expect(ttl).toBeGreaterThan(3000)
   expect(ttl).toBeLessThanOrEqual(3601)

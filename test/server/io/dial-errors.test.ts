@@ -53,7 +53,7 @@ test('a node whose only seed is its own address recognizes itself, so that it ca
   links.attach(socketHooks('founder', links, new Map()))
   await links.start()
   onTestFinished(() => links.close())
-  await vi.waitUntil(() => links.dialing.haveBeenTried, 20_000)
+  await vi.waitUntil(() => links.dialing.haveBeenTried)
   expect(links.dialing.problems).toEqual([expect.stringContaining("is this node's own address")])
   expect(links.dialing.haveAllAnswered).toBe(true)
 })

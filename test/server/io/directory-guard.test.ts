@@ -138,7 +138,7 @@ test('an error fails the storage only while no file is missing', async () => {
   shell('rm data/log-*')
   expect((await files.settle())?.cause).toContain('files are missing, and writing fails')
   rmSync(join(path, 'manifest.tmp'), { recursive: true })
-  await expect.poll(() => files.settle(), { timeout: 30_000 }).toBeNull()
+  await expect.poll(() => files.settle()).toBeNull()
   await expectAllOnDisk()
 })
 

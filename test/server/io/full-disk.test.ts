@@ -42,7 +42,7 @@ test.skipIf(!mounted)(
       readdirSync(path).find((name) => name.startsWith('.heartbeat.'))!,
     )
     const { mtimeMs } = statSync(stamp)
-    await expect.poll(() => statSync(stamp).mtimeMs, { timeout: 30_000 }).not.toBe(mtimeMs)
+    await expect.poll(() => statSync(stamp).mtimeMs).not.toBe(mtimeMs)
     await disk.close()
     rmSync(join(path, 'others'))
   },

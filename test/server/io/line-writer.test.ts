@@ -48,7 +48,7 @@ test('lines wait while the pipe has no reader, and reach the next one', async ()
   writer.write('one\n')
   writer.write('two\n')
   reader = openReader()
-  await vi.waitUntil(() => read() === 'one\ntwo\n', 20_000)
+  await vi.waitUntil(() => read() === 'one\ntwo\n')
 })
 
 test('behind a stalled reader a bounded number of whole lines is kept, and the rest is counted', async () => {
@@ -57,7 +57,7 @@ test('behind a stalled reader a bounded number of whole lines is kept, and the r
   // Longer than an atomic write to a pipe, so that some are written in parts.
   const lines = Array.from({ length: 500 }, (_, index) => String(index).padEnd(9999, '.'))
   for (const line of lines) writer.write(`${line}\n`)
-  await vi.waitUntil(() => read().endsWith('EAGAIN\n'), { timeout: 20_000, interval: 5 })
+  await vi.waitUntil(() => read().endsWith('EAGAIN\n'), { interval: 5 })
   const kept = received.split('\n').slice(0, -2)
   expect(kept).toEqual(lines.slice(0, kept.length))
   expect(received.length).toBeGreaterThan(QUEUED_BYTES_MAX / 2)

@@ -72,7 +72,7 @@ test.each<[string, Side, Side, boolean]>([
   ['no secret', { secrets: [] }, { secrets: [] }, false],
 ])('nodes link with %s', async (_, dialing, accepting, isEncrypted) => {
   const { dialer, acceptor, proxy } = await pair(dialing, accepting)
-  await vi.waitUntil(() => dialer.links.reachable('acceptor') && acceptor.links.reachable('dialer'), WITHIN_MS)
+  await vi.waitUntil(() => dialer.links.reachable('acceptor') && acceptor.links.reachable('dialer'))
   const { reply } = await dialer.links.request('acceptor', write({ keyState: Buffer.from(PAYLOAD) }), {
     budgetMs: WITHIN_MS,
   })
@@ -111,18 +111,15 @@ test.each<[string, Side, Side, string | null, string | null]>([
   ],
 ])('nodes refuse %s, and log why', async (_, dialing, accepting, ofDialer, ofAcceptor) => {
   const { dialer, acceptor } = await pair(dialing, accepting)
-  if (ofDialer !== null) await vi.waitUntil(() => dialer.links.dialing.problems.join().includes(ofDialer), WITHIN_MS)
-  if (ofAcceptor !== null) await vi.waitUntil(() => acceptor.logger.text().includes(ofAcceptor), WITHIN_MS)
+  if (ofDialer !== null) await vi.waitUntil(() => dialer.links.dialing.problems.join().includes(ofDialer))
+  if (ofAcceptor !== null) await vi.waitUntil(() => acceptor.logger.text().includes(ofAcceptor))
   expect([dialer.links.counters.opened, acceptor.links.counters.opened]).toEqual([0, 0])
 })
 
 test('two nodes that encrypt do not link in plain text when the offer is lost on the way', async () => {
   const side = { secrets: ['a'] }
   const { dialer, acceptor } = await pair(side, side, (text) => text.replace(/quorate-encryption: \w+\r\n/, ''))
-  await vi.waitUntil(
-    () => [dialer, acceptor].every(({ logger }) => logger.text().includes('both nodes encrypt')),
-    WITHIN_MS,
-  )
+  await vi.waitUntil(() => [dialer, acceptor].every(({ logger }) => logger.text().includes('both nodes encrypt')))
   expect([dialer.links.counters.opened, acceptor.links.counters.opened]).toEqual([0, 0])
 })
 
@@ -130,7 +127,7 @@ test.each(['dialer', 'acceptor'] as const)('a link gets new keys when only the %
   const side = { secrets: ['a'], settings: { recordsMax: 4000, heartbeatMs: 20 } }
   const nodes = await pair(side, side)
   const { dialer, acceptor } = nodes
-  await vi.waitUntil(() => dialer.links.reachable('acceptor') && acceptor.links.reachable('dialer'), WITHIN_MS)
+  await vi.waitUntil(() => dialer.links.reachable('acceptor') && acceptor.links.reachable('dialer'))
   const request = write({ keyState: Buffer.from(PAYLOAD) })
   let bytes = 0
   while (dialer.links.counters.opened < 3) {

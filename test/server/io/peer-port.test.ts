@@ -63,9 +63,9 @@ describe('the peer port', () => {
     const socket = createConnection(Number(port), host)
     cleanups.push(() => Promise.resolve(void socket.destroy()))
     socket.write('GET / HTTP/1.1\r\nHost: x\r\nConnection: upgrade\r\nUpgrade: quorate\r\n\r\nearly')
-    await vi.waitUntil(() => received.join('') === 'early', WITHIN_MS)
+    await vi.waitUntil(() => received.join('') === 'early')
     socket.write(' late')
-    await vi.waitUntil(() => received.join('') === 'early late', WITHIN_MS)
+    await vi.waitUntil(() => received.join('') === 'early late')
   })
 
   test('at its limit closes idle connections, keeps upgraded ones, and still admits a peer', async () => {
@@ -77,10 +77,10 @@ describe('the peer port', () => {
     const before = await new SocketTransport().connect(listener.address, WITHIN_MS)
     let closed = 0
     for (let i = 0; i < 20; i++) void knock(listener.address, '').then(() => closed++)
-    await vi.waitUntil(() => closed === 17, WITHIN_MS)
+    await vi.waitUntil(() => closed === 17)
     const after = await new SocketTransport().connect(listener.address, WITHIN_MS)
     for (const connection of [before, after]) connection.write(Buffer.from('x'))
-    await vi.waitUntil(() => received.length === 2, WITHIN_MS)
+    await vi.waitUntil(() => received.length === 2)
     expect(closed).toBe(18)
     for (const connection of [before, after]) connection.close()
   })
@@ -150,13 +150,13 @@ describe('links over sockets', () => {
     const a = await start('a')
     const b = await start('b')
     a.dialing.dialMissing()
-    await vi.waitUntil(() => a.reachable('b') && b.reachable('a'), WITHIN_MS)
+    await vi.waitUntil(() => a.reachable('b') && b.reachable('a'))
     const sizes = [0, 1, 1000, 100_000, 16 * 1024 * 1024]
     const answers = await Promise.all(
       sizes.map((size) => a.request('b', write({ keyState: new Uint8Array(size) }), { budgetMs: WITHIN_MS })),
     )
     expect(answers.map(({ reply }) => (reply.type === 'write' ? reply.siblings : -1))).toEqual(sizes)
     await b.close()
-    await vi.waitUntil(() => !a.reachable('b'), WITHIN_MS)
+    await vi.waitUntil(() => !a.reachable('b'))
   })
 })

@@ -8,8 +8,6 @@ import { singlesOf } from '../../../src/dynamo/coordinator/calls.ts'
 import { RECEIPT } from '../http/in-memory-node.ts'
 import { InMemoryPorts } from './in-memory-ports.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 type Command = string | Word[]
 
 let ports: InMemoryPorts
@@ -134,7 +132,7 @@ test.for([
   expect(await exec(each(keysOf(300), command))).toMatch(error)
 })
 
-test('Keyv and cache-manager store, find, delete and clear 5,000 keys', { timeout: 240_000 }, async () => {
+test('Keyv and cache-manager store, find, delete and clear 5,000 keys', async () => {
   const keyv = createKeyv(`redis://127.0.0.1:${ports.servers[1]!.port}/3`, { namespace: 'app' })
   onTestFinished(() => keyv.disconnect())
   const cache = createCache({ stores: [keyv] })

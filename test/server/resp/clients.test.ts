@@ -17,10 +17,10 @@ beforeAll(async () => {
   cluster = await startRespCluster(1, ['--resp-loose-multi'])
   port = String(cluster.node(0).sparePort)
   url = `redis://127.0.0.1:${port}`
-}, 180_000)
+})
 afterAll(() => cluster.stop())
 
-describe('clients', { timeout: 120_000 }, () => {
+describe('clients', () => {
   it('ioredis', async () => {
     const redis = new Redis(`${url}/1`)
     onTestFinished(() => redis.disconnect())

@@ -5,7 +5,6 @@ import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { CLOSED, encode, RawClient, scanAll, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
 
-const PATIENCE = { timeout: 60_000 }
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)
 
 let cluster: TestCluster
@@ -15,10 +14,10 @@ beforeAll(async () => {
   cluster = await startRespCluster(3, ['--resp-databases', '1=cache,2=carts'])
   await configure(cluster, 'cache', { conflict: 'lww' })
   await configure(cluster, 'carts', { conflict: 'siblings' })
-}, 180_000)
+})
 afterAll(() => cluster.stop())
 
-describe('with all nodes up', { timeout: 120_000 }, () => {
+describe('with all nodes up', () => {
   it('has one winner of SET NX, also while the nodes race to create the bucket', async () => {
     const clients = await Promise.all([0, 1, 2, 0, 1, 2].map((node) => clientOf(node)))
     for (let round = 0; round < 20; round++) {
@@ -127,7 +126,7 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
   it('expires a key', async () => {
     using client = await clientOf(0)
     await client.send('SET', 'brief', 'v', 'PX', 20)
-    await vi.waitFor(async () => expect(await client.send('TTL', 'brief')).toBe(':-2'), PATIENCE)
+    await vi.waitFor(async () => expect(await client.send('TTL', 'brief')).toBe(':-2'))
   })
 
   it("runs nothing from a browser's request", async () => {
@@ -169,7 +168,7 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
       .pause()
     client.socket.end('GET big\r\nINCR progress\r\n'.repeat(150))
     const progress = async (): Promise<number> => Number(String(await other.send('INCRBY', 'progress', 0)).slice(1))
-    await vi.waitFor(async () => expect(await progress()).toBeGreaterThan(20), PATIENCE)
+    await vi.waitFor(async () => expect(await progress()).toBeGreaterThan(20))
     for (let look = 0; look < 30; look++) expect(await progress()).toBeLessThan(100)
     client.socket.resume()
     await client.closed
@@ -177,7 +176,7 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
   })
 })
 
-describe('as nodes stop', { timeout: 180_000 }, () => {
+describe('as nodes stop', () => {
   /** Sends pipelines of INCR until `isOver`, or until the connection closes. */
   async function count(node: number, key: string, replies: Wire[], isOver: () => boolean): Promise<void> {
     using client = await clientOf(node)
@@ -189,7 +188,7 @@ describe('as nodes stop', { timeout: 180_000 }, () => {
   it('has answered every command that a draining node ran', async () => {
     const replies: Wire[] = []
     const counting = count(2, 'drained', replies, () => false)
-    await vi.waitFor(() => expect(replies.length).toBeGreaterThan(20), PATIENCE)
+    await vi.waitFor(() => expect(replies.length).toBeGreaterThan(20))
     await Promise.all([cluster.kill(2, 'SIGTERM'), counting])
     await cluster.restart(2)
     using client = await clientOf(0)
@@ -207,7 +206,7 @@ describe('as nodes stop', { timeout: 180_000 }, () => {
     const replies: Wire[] = []
     let goal = Infinity
     const counting = [0, 1, 2].map((node) => count(node, 'hits', replies, () => acknowledged(replies).length >= goal))
-    await vi.waitFor(() => expect(replies.length).toBeGreaterThan(100), PATIENCE)
+    await vi.waitFor(() => expect(replies.length).toBeGreaterThan(100))
     await cluster.kill(victim)
     goal = acknowledged(replies).length + 100
     await Promise.all(counting)
@@ -224,9 +223,8 @@ describe('as nodes stop', { timeout: 180_000 }, () => {
     await client.send('SELECT', 10)
     expect(await client.send('SET', 'k', 'v')).toMatch(new RegExp(`^-TRYAGAIN .*${victim.name}`))
     await client.send('SELECT', 0)
-    await vi.waitFor(
-      async () => expect(await client.send('INCR', 'hits')).toMatch(/^-TRYAGAIN no quorum.*nothing was written/),
-      PATIENCE,
+    await vi.waitFor(async () =>
+      expect(await client.send('INCR', 'hits')).toMatch(/^-TRYAGAIN no quorum.*nothing was written/),
     )
   })
 })

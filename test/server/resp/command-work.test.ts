@@ -16,8 +16,6 @@ import { decodeJson, encodeJson } from '../../../src/server/resp/lua/cjson.ts'
 import type { Words } from '../../../src/server/resp/parser.ts'
 import { encodeReply, type Reply, ReplyError, ValueTooLarge, weightOf } from '../../../src/server/resp/reply.ts'
 
-vi.setConfig({ testTimeout: 120_000 })
-
 const MEMBERS = READ_MEMBERS_MAX / 3
 const SETS = new Map(['a', 'b', 'c', 'd'].map((key, first) => [key, setFrom(first)]))
 

@@ -246,7 +246,7 @@ function protocolsOf(mode: string): number[] {
   return mode === 'atomic' ? [2] : [3]
 }
 
-describe('the same replies as redis-server', { timeout: 300_000 }, () => {
+describe('the same replies as redis-server', () => {
   let cluster: TestCluster | undefined
   let redis: ChildProcess | undefined
   let ports: PortBlock | undefined
@@ -259,7 +259,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
     cluster = await startRespCluster(3)
     await configure(cluster, 'redis-2', { conflict: 'lww' })
     await configure(cluster, 'redis-3', { preset: 'cache' })
-  }, 120_000)
+  })
 
   afterAll(async () => {
     await Promise.all([cluster?.stop(), redis?.kill('SIGKILL') && once(redis, 'exit')])
@@ -269,7 +269,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
   it('for every script, on a missing key, and each type', async ({ skip }) => {
     if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
     const { port } = ports
-    using theirs = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+    using theirs = await vi.waitFor(() => RawClient.connect(port))
     using ours = await RawClient.connect(cluster.node(1).sparePort)
     const commands = SCRIPTS.flatMap((script) =>
       [
@@ -294,7 +294,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
     it(`for commands and scripts on two keys of each type, RESP${protocol}`, async ({ skip }) => {
       if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
       const { port } = ports
-      using theirs = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+      using theirs = await vi.waitFor(() => RawClient.connect(port))
       using ours = await RawClient.connect(cluster.node(protocol % 3).sparePort)
       for (const client of [theirs, ours]) await client.pipeline(`HELLO ${protocol}`, 'FLUSHDB')
       const split = (...texts: string[]): Word[][] => texts.map((text) => text.split(' '))
@@ -331,7 +331,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
   it('for the names of the fields of CLIENT INFO', async ({ skip }) => {
     if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
     const namesAt = async (port: number): Promise<string> => {
-      using client = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+      using client = await vi.waitFor(() => RawClient.connect(port))
       return String(await client.send('CLIENT', 'INFO')).replaceAll(/=\S*/g, '')
     }
     expect(await namesAt(cluster.node(1).sparePort)).toBe(await namesAt(ports.port))
@@ -342,7 +342,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
       it(`for sets and sorted sets in a bucket of the kind ${mode}, RESP${protocol}`, async ({ skip }) => {
         if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
         const { port } = ports
-        using theirs = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+        using theirs = await vi.waitFor(() => RawClient.connect(port))
         using ours = await RawClient.connect(cluster.node(protocol % 3).sparePort)
         for (const client of [theirs, ours]) await client.pipeline(`HELLO ${protocol}`, `SELECT ${database}`, 'FLUSHDB')
         const generator = new Generator(database + protocol, mode)
@@ -359,7 +359,7 @@ describe('the same replies as redis-server', { timeout: 300_000 }, () => {
         it(`in a bucket of the kind ${mode}, RESP${protocol}, seed ${seed}`, async ({ skip }) => {
           if (!cluster || !ports) return skip('redis-server 7.0 is not installed (Debian 12: package redis-server)')
           const { port } = ports
-          using theirs = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+          using theirs = await vi.waitFor(() => RawClient.connect(port))
           using ours = await RawClient.connect(cluster.node(seed % 3).sparePort)
           for (const client of [theirs, ours]) {
             const [, ...replies] = await client.pipeline(

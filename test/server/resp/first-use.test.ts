@@ -21,7 +21,7 @@ async function json(cluster: TestCluster, path: string, node = 0): Promise<unkno
   return (await fetch(`${cluster.urls[node]}/v1/${path}`)).json()
 }
 
-test('with a member down, every database takes its first write', WITHIN, async () => {
+test('with a member down, every database takes its first write', async () => {
   const cluster = await start(3)
   for (const node of [0, 1, 2])
     await expect.poll(() => json(cluster, 'buckets/redis-0', node), WITHIN).toMatchObject({ conflict: 'atomic' })
@@ -36,7 +36,7 @@ test('with a member down, every database takes its first write', WITHIN, async (
   expect(await json(cluster, 'buckets')).toMatchObject({ buckets: [{ name: 'redis-0' }, { name: 'redis-1' }] })
 })
 
-test('after reads, database 0 can still be configured, deleted and restored into', WITHIN, async () => {
+test('after reads, database 0 can still be configured, deleted and restored into', async () => {
   const cluster = await start(1)
   const cli = (...words: string[]) => runCli([...words, '--url', cluster.node(0).url])
   const file = join(scratchDirectory(), 'backup')

@@ -1,13 +1,11 @@
 // The replicas of a full cache hold different keys, and a flush must reach those of all.
 
-import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { storedKey } from '../../../src/clients/adapters/stored-keys.ts'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 })
 
 /** The adapter stores every tenth under its hash. */
 const KEYS = Array.from({ length: 400 }, (_, at) => `page:${at}`.padEnd(at % 10 === 0 ? 1100 : 0))

@@ -1,14 +1,12 @@
 // To everything that observes a database, FLUSHDB is a delete of each key. It needs only a quorum, so all of this runs
 // with one of three nodes down. `security.test.ts` checks its scope.
 
-import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 })
 
 /** Enough for batches of every size. */
 const KEYS = Array.from({ length: 500 }, (_, at) => `k${at}`).toSorted()

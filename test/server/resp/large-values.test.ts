@@ -1,13 +1,11 @@
 // A large value is shared by the memtable, the WAL, the links and the replies that wait for a client. None of them may
 // see its bytes change when the key is overwritten with a value of the same size.
 
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { seededBytes } from '../../helpers/seeded-bytes.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 })
 
 /** With one node more than replicas, some commands are forwarded and some replies relayed. */
 const NODES = 4

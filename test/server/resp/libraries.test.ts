@@ -25,7 +25,6 @@ import { configure, startRespCluster } from './cluster.ts'
 import { CLOSED, RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { findPython, NO_REDIS_PY, run } from '../../../scripts/harness/redis-tools.ts'
 
-const WITHIN = { timeout: 120_000 }
 const NODES = [0, 1, 2] as const
 /** Longer than any test, so that no lock or window expires. */
 const HOUR_MS = 3_600_000
@@ -35,7 +34,7 @@ const portOf = (node: number): number => cluster.node(node).sparePort
 
 beforeAll(async () => {
   cluster = await startRespCluster(NODES.length)
-}, 180_000)
+})
 afterAll(() => cluster.stop())
 
 function ioredisOf(node: number): Redis {
@@ -52,7 +51,7 @@ async function nodeRedisOf(node: number) {
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 
-describe('redis-py', WITHIN, () => {
+describe('redis-py', () => {
   const python = findPython()
 
   /** Runs a program in which `a`, `b` and `c` are clients of the three nodes, and returns the lines that it prints. */
@@ -135,7 +134,7 @@ print(int(c.get('py-watched')))`
   })
 })
 
-it('@keyv/redis and cache-manager store, find and delete many keys at once', WITHIN, async () => {
+it('@keyv/redis and cache-manager store, find and delete many keys at once', async () => {
   const keyv = createKeyv(`redis://127.0.0.1:${portOf(0)}/3`, { namespace: 'app' })
   onTestFinished(() => keyv.disconnect())
   await keyv.set('a', { n: 1 }, HOUR_MS)
@@ -151,7 +150,7 @@ it('@keyv/redis and cache-manager store, find and delete many keys at once', WIT
   expect(await keyv.get('c')).toBeUndefined()
 })
 
-it('@keyv/redis stores many keys, but a few values of over 1 MiB together only in a cache', WITHIN, async () => {
+it('@keyv/redis stores many keys, but a few values of over 1 MiB together only in a cache', async () => {
   await configure(cluster, 'redis-7', { preset: 'cache', w: 'all' })
   for (const database of [3, 7]) {
     const keyv = createKeyv(`redis://127.0.0.1:${portOf(0)}/${database}`)
@@ -167,14 +166,14 @@ it('@keyv/redis stores many keys, but a few values of over 1 MiB together only i
   }
 })
 
-it('@nest-lab/throttler-storage-redis needs an atomic database', WITHIN, async () => {
+it('@nest-lab/throttler-storage-redis needs an atomic database', async () => {
   await configure(cluster, 'redis-7', { preset: 'cache', w: 'all' })
   const storage = new ThrottlerStorageRedisService(`redis://127.0.0.1:${portOf(0)}/7`)
   onTestFinished(() => storage.onModuleDestroy())
   await expect(storage.increment('alice', HOUR_MS, 1, HOUR_MS, 'default')).rejects.toThrow('CROSSSLOT')
 })
 
-it('redlock 5 locks several resources together or not at all', WITHIN, async () => {
+it('redlock 5 locks several resources together or not at all', async () => {
   // The package does not export its type declarations.
   interface Lock {
     extend(ms: number): Promise<Lock>
@@ -195,7 +194,7 @@ it('redlock 5 locks several resources together or not at all', WITHIN, async () 
   expect([await observer.exists('left'), await observer.exists('right', 'middle')]).toEqual([0, 2])
 })
 
-it('redis-semaphore hands out only its permits, and again after a release', WITHIN, async () => {
+it('redis-semaphore hands out only its permits, and again after a release', async () => {
   const options = { lockTimeout: HOUR_MS, acquireAttemptsLimit: 1 }
   const clients = [...NODES, ...NODES].map(ioredisOf)
   for (const [permits, locks] of [
@@ -208,7 +207,7 @@ it('redis-semaphore hands out only its permits, and again after a release', WITH
     }
 })
 
-describe('redlock', WITHIN, () => {
+describe('redlock', () => {
   // The package has no type declarations.
   interface Lock {
     extend(ms: number): Promise<Lock>
@@ -245,7 +244,7 @@ describe('redlock', WITHIN, () => {
   })
 })
 
-describe('rate limiters admit exactly their limit through three nodes', WITHIN, () => {
+describe('rate limiters admit exactly their limit through three nodes', () => {
   const LIMIT = 25
   const CALLS_PER_NODE = 20
 
@@ -323,7 +322,7 @@ describe('rate limiters admit exactly their limit through three nodes', WITHIN, 
   })
 })
 
-it('restores a hash from a backup with its binary fields, their order and its expiry', WITHIN, async () => {
+it('restores a hash from a backup with its binary fields, their order and its expiry', async () => {
   const cli = (...words: string[]) => runCli([...words, '--bucket', 'redis-1', '--url', cluster.node(0).url])
   const file = join(scratchDirectory(), 'backup')
   const everyByte = Buffer.from(range(256))
@@ -343,7 +342,7 @@ it('restores a hash from a backup with its binary fields, their order and its ex
   ])
 })
 
-describe('a client that spins on a lock', WITHIN, () => {
+describe('a client that spins on a lock', () => {
   async function connected(node: number): Promise<RawClient> {
     const client = await RawClient.connect(portOf(node))
     onTestFinished(() => client[Symbol.dispose]())
@@ -365,7 +364,7 @@ describe('a client that spins on a lock', WITHIN, () => {
 })
 
 // This test comes last, because it leaves a node down.
-it('admits no more than the limit, and no call twice, when the first primary is killed', WITHIN, async () => {
+it('admits no more than the limit, and no call twice, when the first primary is killed', async () => {
   const [LIMIT, CALLS, CONNECTIONS, KILL_AT_ADMITTED] = [1000, 5000, 48, 300]
   // The value lists the ids of the admitted calls. The reply is the call's position in that list, or 0 for a refusal.
   const script = `

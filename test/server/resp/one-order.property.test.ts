@@ -115,32 +115,27 @@ test('the checker refuses a pointer without its page, unless the write of the pa
   }
 })
 
-test.for([0, 1])(
-  'pipelines have one order, before and after node %i is killed',
-  { timeout: 120_000 },
-  async (victim) => {
-    await using ports = await InMemoryPorts.start()
-    const clients = await Promise.all([2, 0, 0, 1].map((at) => ports.connect(at)))
-    const rounds = await fc.sample(fc.tuple(...clients.map(() => pipelinesOfOneClient)), { numRuns: 2 * ROUNDS + 3 })
-    const killsAt = ROUNDS * (victim + 1)
-    for (const [round, ofClients] of rounds.entries()) {
-      const history = new History()
-      const run = async (client: RawClient, at: number): Promise<void> => {
-        for (const pipeline of client.socket.closed ? [] : ofClients[at]!) {
-          const calls = pipeline.map(([callOf, x, y]) => callOf.bind(null, x + round, y + round))
-          await history.send(client, calls)
-          if (round === killsAt) await ports.kill(victim)
-        }
+test.for([0, 1])('pipelines have one order, before and after node %i is killed', async (victim) => {
+  await using ports = await InMemoryPorts.start()
+  const clients = await Promise.all([2, 0, 0, 1].map((at) => ports.connect(at)))
+  const rounds = await fc.sample(fc.tuple(...clients.map(() => pipelinesOfOneClient)), { numRuns: 2 * ROUNDS + 3 })
+  const killsAt = ROUNDS * (victim + 1)
+  for (const [round, ofClients] of rounds.entries()) {
+    const history = new History()
+    const run = async (client: RawClient, at: number): Promise<void> => {
+      for (const pipeline of client.socket.closed ? [] : ofClients[at]!) {
+        const calls = pipeline.map(([callOf, x, y]) => callOf.bind(null, x + round, y + round))
+        await history.send(client, calls)
+        if (round === killsAt) await ports.kill(victim)
       }
-      await Promise.all(clients.map(run))
-      const reads = KEYS.map((key) => key + round)
-      await history.send(clients[0]!, [() => ({ commands: [`MGET ${reads.join(' ')}`], reads, writes: [] })])
-      const isAllowed = (reply: Wire): boolean =>
-        round >= killsAt && /^(?:closed|-UNKNOWN|-TRYAGAIN)/.test(String(reply))
-      expect(history.failures.filter((reply) => !isAllowed(reply))).toEqual([])
-      expect(history.operations.at(-1)?.reads).toHaveLength(KEYS.length)
-      expect(hasOrder(history.operations), `round ${round}`).toBe(true)
     }
-    expect(ports.takeTransactions(2).some(({ unlockedKeys, isReadOnly }) => unlockedKeys && !isReadOnly)).toBe(true)
-  },
-)
+    await Promise.all(clients.map(run))
+    const reads = KEYS.map((key) => key + round)
+    await history.send(clients[0]!, [() => ({ commands: [`MGET ${reads.join(' ')}`], reads, writes: [] })])
+    const isAllowed = (reply: Wire): boolean => round >= killsAt && /^(?:closed|-UNKNOWN|-TRYAGAIN)/.test(String(reply))
+    expect(history.failures.filter((reply) => !isAllowed(reply))).toEqual([])
+    expect(history.operations.at(-1)?.reads).toHaveLength(KEYS.length)
+    expect(hasOrder(history.operations), `round ${round}`).toBe(true)
+  }
+  expect(ports.takeTransactions(2).some(({ unlockedKeys, isReadOnly }) => unlockedKeys && !isReadOnly)).toBe(true)
+})

@@ -62,7 +62,7 @@ it('holds nothing for an announced length, and skips an oversized value', () => 
   expect(parser.next(true)).toMatchObject({ words: [Buffer.from('PING')] })
 })
 
-it('skips a command with too many words or bytes', { timeout: 60_000 }, () => {
+it('skips a command with too many words or bytes', () => {
   expect(parse(`*131073\r\n${'$0\r\n\r\n'.repeat(131_073)}PING\n`)).toEqual([
     expect.stringContaining('words'),
     ['PING'],

@@ -7,8 +7,6 @@ import { RedisCounters } from '../../../src/support/telemetry/traffic.ts'
 import { slowDown } from '../http/in-memory-node.ts'
 import { InMemoryPorts } from './in-memory-ports.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 let ports: InMemoryPorts
 
 beforeAll(async () => {
@@ -221,6 +219,6 @@ describe('a pipeline', () => {
     for (const [at, reply] of replies.entries()) expect(reply).toMatch(at % 2 ? /^-TRYAGAIN/ : /^-(?:TRYAGAIN|UNKNOWN)/)
     expect(replies.at(-2)).toMatch(/^-TRYAGAIN the commands before this one have used up its time/)
     for (const connection of connections) connection.resume()
-    await expect.poll(() => client.send('GET', 'late:29'), { timeout: 30_000 }).toBe('$-1')
+    await expect.poll(() => client.send('GET', 'late:29')).toBe('$-1')
   })
 })

@@ -3,8 +3,6 @@
 import { afterAll, expect, test, vi } from 'vitest'
 import { InMemoryPorts } from './in-memory-ports.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 const ports = await InMemoryPorts.start()
 afterAll(() => ports[Symbol.asyncDispose]())
 
@@ -45,7 +43,7 @@ test('an atomic database', async () => {
   const mixed = await client.pipeline('SET x 1', 'HDEL h f', 'SET y 1', 'SET a longer', 'EXPIRE a 90', 'GET a')
   expect(mixed.map((reply) => isOom(reply) || reply)).toEqual([true, ':1', true, true, ':1', '$ten'])
   expect(await client.pipeline('FLUSHDB')).toEqual(['+OK'])
-  await vi.waitUntil(async () => (await client.pipeline('SET new v'))[0] === '+OK', { timeout: 30_000 })
+  await vi.waitUntil(async () => (await client.pipeline('SET new v'))[0] === '+OK')
 })
 
 test('an lww database', async () => {

@@ -1,6 +1,6 @@
 // Scripts, WATCH and cache databases on three real nodes: races between nodes, the sandbox and its limits.
 
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { windowOf } from '../../../scripts/harness/statistics.ts'
 import { SCRIPTS_MAX } from '../../../src/server/resp/limits.ts'
 import { ScriptCache } from '../../../src/server/resp/script-cache.ts'
@@ -9,8 +9,6 @@ import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient, scanAll, type Wire, type Word } from '../../../scripts/harness/raw-redis-client.ts'
 import { IS_RELEASE } from '../../suites.ts'
-
-vi.setConfig({ testTimeout: 120_000 })
 
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)
 const [CACHE, ATOMIC] = [0, 1]
@@ -28,7 +26,7 @@ beforeAll(async () => {
   // The last test waits for this timeout, so it is only just long enough for a stall of three seconds.
   cluster = await startRespCluster(3, ['--resp-cache', '--failure-timeout-ms', '4500'])
   await configure(cluster, 'redis-1', { conflict: 'atomic' })
-}, 180_000)
+})
 afterAll(() => cluster.stop())
 
 describe.each([

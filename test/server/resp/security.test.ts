@@ -39,14 +39,14 @@ beforeAll(async () => {
   }
   const args = ['--auth-file', path('auth.json'), '--tls-cert', path('cert'), '--tls-key', path('key')]
   cluster = await startRespCluster(1, args, { ca, token: tokens.admin })
-}, 180_000)
+})
 
 afterAll(async () => {
   await cluster.stop()
   rmSync(directory, { recursive: true })
 })
 
-describe('with tokens and TLS', { timeout: 120_000 }, () => {
+describe('with tokens and TLS', () => {
   it('tells a plain-text client to use TLS', async () => {
     using client = await RawClient.connect(cluster.node(0).sparePort)
     expect(await client.pipeline('PING', 'PING')).toEqual([matching(/^-ERR .*TLS/), CLOSED])
@@ -169,7 +169,7 @@ describe('with tokens and TLS', { timeout: 120_000 }, () => {
     using client = secureClient()
     expect(await client.send('AUTH', `${tokens.reader}\n`)).toBe('+OK')
     await token('revoke', 'reader')
-    await vi.waitFor(async () => expect(await client.send('GET', 'k')).toMatch(/^-NOAUTH /), { timeout: 60_000 })
+    await vi.waitFor(async () => expect(await client.send('GET', 'k')).toMatch(/^-NOAUTH /))
     for (const secret of Object.values(tokens)) expect(cluster.node(0).log()).not.toContain(secret)
   })
 })

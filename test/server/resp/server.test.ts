@@ -127,12 +127,12 @@ it('runs one command of each connection at a time while too many are running', a
   const clients = await Promise.all(Array.from({ length: connections + 1 }, connect))
   const pipeline = Array<string>(WINDOW_OPERATIONS).fill('GET key')
   const replies = clients.slice(1).map((client) => client.pipeline(...pipeline))
-  await expect.poll(() => counters.commands.get('get'), { timeout: 60_000 }).toBe(RUNNING_COMMANDS_MAX)
+  await expect.poll(() => counters.commands.get('get')).toBe(RUNNING_COMMANDS_MAX)
   replies.push(clients[0]!.pipeline(...pipeline))
-  await expect.poll(() => counters.commands.get('get'), { timeout: 60_000 }).toBe(RUNNING_COMMANDS_MAX + 1)
+  await expect.poll(() => counters.commands.get('get')).toBe(RUNNING_COMMANDS_MAX + 1)
   gate.resolve()
   expect(new Set((await Promise.all(replies)).flat())).toEqual(new Set(['$-1']))
-}, 120_000)
+})
 
 it('builds large replies only as fast as the client reads them', async () => {
   const { node, connect } = await serve({ bufferedBytesMax: 3 * WINDOW_BYTES })
@@ -141,7 +141,7 @@ it('builds large replies only as fast as the client reads them', async () => {
   using client = await connect()
   const output = await client.outputOf(...Array<string>(30).fill(`HMGET hash${' field'.repeat(100)}`))
   expect(output.match(/\*100\r\n/g)).toHaveLength(30)
-}, 120_000)
+})
 
 it.each([
   ['reports', 'command', Array<string>(5).fill('COMMAND')],
@@ -179,7 +179,7 @@ it('runs other keys while one waits, replies in order, and finishes them in a dr
   })
   using client = await connect()
   const replies = client.pipeline('SET slow 1', 'SET slow 2', 'SET quick 3', 'ECHO last')
-  await vi.waitFor(() => expect(started).toEqual(['slow', 'quick']), { timeout: 60_000 })
+  await vi.waitFor(() => expect(started).toEqual(['slow', 'quick']))
   const finished = server.finish(60_000)
   gate.resolve()
   expect([await replies, await finished, await client.next()]).toEqual([['+OK', '+OK', '+OK', '$last'], true, CLOSED])

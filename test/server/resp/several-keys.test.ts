@@ -1,11 +1,9 @@
 // MULTI, WATCH, scripts and commands on several keys, through three real nodes.
 
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { CLOSED, RawClient, type Wire, type Word } from '../../../scripts/harness/raw-redis-client.ts'
-
-vi.setConfig({ testTimeout: 120_000 })
 
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
@@ -28,7 +26,7 @@ beforeAll(async () => {
   cluster = await startRespCluster(3)
   await configure(cluster, `redis-${LWW}`, { conflict: 'lww' })
   await configure(cluster, `redis-${CACHE}`, { preset: 'cache' })
-}, 180_000)
+})
 afterAll(() => cluster.stop())
 
 it('shows no reader half of a transfer, whichever way it is made or read', async () => {
@@ -260,7 +258,7 @@ it('a limiter on two keys and a semaphore never admit too many while a node is k
         await survivor.send('GET', 'guarded')
         holders--
       }
-      await expect.poll(() => survivor.send('ZREM', 'permits', `${at}-${call}`), { timeout: 60_000 }).toMatch(/^:/)
+      await expect.poll(() => survivor.send('ZREM', 'permits', `${at}-${call}`)).toMatch(/^:/)
     }
   }
   await Promise.all(range(9).flatMap((at) => [callLimiter(at), useSemaphore(at)]))

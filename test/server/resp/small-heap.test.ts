@@ -1,11 +1,9 @@
 // The commands with the most work and the largest replies, on a real node with a heap of 256 MiB.
 
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
 import { RawClient, type Word } from '../../../scripts/harness/raw-redis-client.ts'
-
-vi.setConfig({ testTimeout: 300_000, hookTimeout: 180_000 })
 
 type Command = string | readonly Word[]
 

@@ -147,4 +147,4 @@ it('runs a command on a collection while scripts wait', async () => {
   }
   await Promise.all([run('EVAL', 'while 1 do end', '0'), run('EVAL', 'while 2 do end', '0'), run('SADD', 'set', 'a')])
   expect(ended.at(-1)).toBe('EVAL')
-}, 60_000)
+})

@@ -81,7 +81,21 @@ async function serve(given?: TestNode) {
   }
   await node.putBucket('b', { conflict: 'atomic', changesSeconds: 60 })
   return {
-    ...{ node, clock, loop, rate, setRate, open, ask, puts, client, logger, traffic, url: http.address, respPort: resp.port },
+    ...{
+      node,
+      clock,
+      loop,
+      rate,
+      setRate,
+      open,
+      ask,
+      puts,
+      client,
+      logger,
+      traffic,
+      url: http.address,
+      respPort: resp.port,
+    },
     /** Leaves a debt of a little more than `seconds`. */
     overdraw: (seconds = 0) => rate.charge(RATE * (1 + seconds) + 1),
     pay,
@@ -261,7 +275,7 @@ test.each(['changes/b', 'kv/b/k/watch'])('a stream of %s is slowed, and follows 
   expect(events).not.toContain('second')
   setRate(undefined)
   clock.ms++
-  await expect.poll(() => events, { timeout: 10_000 }).toContain('second')
+  await expect.poll(() => events).toContain('second')
   expect(events).not.toContain('error')
 })
 
@@ -304,7 +318,7 @@ test('the Node client waits within its timeout, even with failFast, and keeps it
   const writes = Promise.all(Array.from({ length: 20 }, (_, at) => bucket.set(`k${at}`, 'x'.repeat(8000))))
   // Only renewals are charged, and four of them take longer than the TTL.
   const charges = vi.spyOn(rate, 'charge')
-  await vi.waitUntil(() => charges.mock.calls.length >= 4 || lock.signal.aborted, { timeout: 10_000 })
+  await vi.waitUntil(() => charges.mock.calls.length >= 4 || lock.signal.aborted)
   expect(await lock.release()).toBe(true)
   expect(node.asked.filter((asked) => 'key' in asked && asked.key === 'k0')).toEqual([])
   pay()

@@ -51,7 +51,7 @@ function byDefinition(scene: Scene, read: ObservedRead): string[] {
   return verdict.sort()
 }
 
-test('the final-read checker agrees with the definition', { timeout: 120_000 }, async () => {
+test('the final-read checker agrees with the definition', async () => {
   const counts = new Map<string, number>()
   let [graphs, good] = [0, 0]
   await fc.assert(

@@ -165,7 +165,7 @@ function maximaOf(spec: readonly StagedWrite[]): StagedWrite[] {
 
 const HISTORIES = 4000
 
-test('the freshness checker agrees with the brute-force reference', { timeout: 120_000 }, async () => {
+test('the freshness checker agrees with the brute-force reference', async () => {
   let [judged, good, stale, risen] = [0, 0, 0, 0]
   await fc.assert(
     fc.property(fc.array(fc.oneof(writeStep, readStep), { minLength: 4, maxLength: 8, size: 'max' }), async (steps) => {

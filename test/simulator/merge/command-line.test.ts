@@ -32,7 +32,7 @@ function fileWith(source: string, extension = 'mjs'): string {
 
 const simulateText = (source: string): Promise<Ended> => simulate(fileWith(source))
 
-describe('examples', { timeout: 180_000 }, () => {
+describe('examples', () => {
   test('the union of carts converges and loses nothing', async () => {
     const { status, stdout } = await runScript(
       'scripts/simulate/run.ts',
@@ -58,7 +58,7 @@ describe('examples', { timeout: 180_000 }, () => {
 })
 
 if (IS_RELEASE)
-  describe('the guide', { timeout: 180_000 }, () => {
+  describe('the guide', () => {
     const page = (name: string): string => readFileSync(join(import.meta.dirname, '../../../docs/guides', name), 'utf8')
     const guide = page('testing.md')
     const [union = '', edits = '', lost = ''] = [...guide.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code)
@@ -85,7 +85,7 @@ if (IS_RELEASE)
   })
 
 if (IS_RELEASE)
-  describe('a CommonJS module', { timeout: 180_000 }, () => {
+  describe('a CommonJS module', () => {
     const UNION = '(siblings) => [...new Set(siblings.flat())].sort()'
     /** The report says that these were found, because the default `lost` would accept every value. */
     const LOST = '(edits) => edits.map(({ id }) => id)'
@@ -104,7 +104,7 @@ if (IS_RELEASE)
   })
 
 if (IS_RELEASE)
-  describe('a custom merge', { timeout: 180_000 }, () => {
+  describe('a custom merge', () => {
     test('that concatenates does not converge, and the report shows the broken law', async () => {
       // Truncate the value, which would otherwise grow without bound.
       const { status, stdout } = await simulateText(`

@@ -42,25 +42,21 @@ const onKey = (edits: readonly MadeEdit[], key: string): number => edits.filter(
 const areBlind = (edits: readonly MadeEdit[]): number =>
   edits.filter(({ write }) => write.context?.isEmpty === true).length
 
-test(
-  'a load fault sets the pace, the key, and whether clients read before they write',
-  { timeout: 60_000 },
-  async () => {
-    const usual = await editsUnder(null)
-    expect(usual.length).toBeGreaterThan(20)
-    expect(onKey(usual, 'b')).toBeLessThan(usual.length / 2)
-    expect(areBlind(usual)).toBeLessThan(usual.length / 4)
+test('a load fault sets the pace, the key, and whether clients read before they write', async () => {
+  const usual = await editsUnder(null)
+  expect(usual.length).toBeGreaterThan(20)
+  expect(onKey(usual, 'b')).toBeLessThan(usual.length / 2)
+  expect(areBlind(usual)).toBeLessThan(usual.length / 4)
 
-    const hurried = await editsUnder({ pace: 0.15 })
-    expect(hurried.length).toBeGreaterThan(2 * usual.length)
+  const hurried = await editsUnder({ pace: 0.15 })
+  expect(hurried.length).toBeGreaterThan(2 * usual.length)
 
-    const hot = await editsUnder({ hot: { bucket: 'carts', key: 'b' } })
-    expect(onKey(hot, 'b')).toBeGreaterThan(0.7 * hot.length)
+  const hot = await editsUnder({ hot: { bucket: 'carts', key: 'b' } })
+  expect(onKey(hot, 'b')).toBeGreaterThan(0.7 * hot.length)
 
-    const blind = await editsUnder({ isBlind: true })
-    expect(areBlind(blind)).toBeGreaterThan(0.6 * blind.length)
-  },
-)
+  const blind = await editsUnder({ isBlind: true })
+  expect(areBlind(blind)).toBeGreaterThan(0.6 * blind.length)
+})
 
 test('merge plans omit the huge-values fault, because the module determines the values', () => {
   const seeds = Array.from({ length: 50 }, (_, seed) => seed)

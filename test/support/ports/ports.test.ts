@@ -63,7 +63,7 @@ transportContract('sockets', () => ({
   client: new SocketTransport(),
   address: '127.0.0.1:0',
   complete: real,
-  until: (condition) => vi.waitUntil(condition, { timeout: 30_000, interval: 2 }).then(() => {}),
+  until: (condition) => vi.waitUntil(condition, { interval: 2 }).then(() => {}),
 }))
 
 transportContract('simulated', () => {

@@ -34,7 +34,7 @@ for (const [target, harnesses] of Object.entries(TARGETS)) {
       expect(outcomes.filter(({ accepted }) => accepted).length).toBeGreaterThan(0)
     })
 
-    it(`${EXECUTIONS} new inputs cause no failure, seed ${SEED}`, { timeout: 120_000 }, async () => {
+    it(`${EXECUTIONS} new inputs cause no failure, seed ${SEED}`, async () => {
       const { failures, kinds, executions, accepted } = await fuzz({
         harnesses,
         seed: SEED,

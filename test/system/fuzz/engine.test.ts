@@ -165,7 +165,7 @@ it('without malformations, the key state grammar matches the production encoder'
   expect(same).toBeGreaterThan(100)
 })
 
-it('worker threads add up their executions', { timeout: 60_000 }, async () => {
+it('worker threads add up their executions', async () => {
   const tally = await fuzzInThreads({ ...OPTIONS, target: 'contexts', executions: 1000 }, 2)
   expect(tally.executions).toBeGreaterThanOrEqual(1500)
   expect(countAt('payload', tally.kinds)).toBeGreaterThanOrEqual(1000)

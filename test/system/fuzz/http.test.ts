@@ -19,7 +19,7 @@ import { IS_RELEASE } from '../../suites.ts'
 const SEED = testSeed()
 
 if (IS_RELEASE)
-  it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, { timeout: 120_000 }, async () => {
+  it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, async () => {
     const lines: string[] = []
     const failures = await fuzzHttp({
       executions: 1000,
@@ -51,35 +51,31 @@ const PAST_VALIDATION = new Set([
   'no-replacement',
 ])
 
-it(
-  'generated requests get past validation for every operation in the OpenAPI document',
-  { timeout: 120_000 },
-  async () => {
-    const node = await WatchedNode.start()
-    try {
-      // Reverse the order, so that a key is written before it is read.
-      const operations = (await operationsOf(node.port)).toReversed()
-      const undone: string[] = []
-      for (const operation of operations) {
-        const conversations = conversationsOf(askedOf(operation))
-        const codes = new Set<string>()
-        let isPast = false
-        for (let seed = 0; seed < 500 && !isPast; seed++) {
-          const sample = await fc.sample(conversations, { numRuns: 1, seed, plugins: [fc.unbiased()] })
-          const pieces = sample.map(({ bytes }) => bytes)
-          const received = (await conversation(node.port, pieces)).received.toString()
-          for (const code of received.match(/(?<="code":")[\w-]+/g) ?? []) codes.add(code)
-          isPast = /HTTP\/1\.1 [23]\d\d /.test(received) || !codes.isDisjointFrom(PAST_VALIDATION)
-        }
-        if (!isPast) undone.push(`${operation.method} ${operation.path}: ${[...codes].join(', ')}`)
+it('generated requests get past validation for every operation in the OpenAPI document', async () => {
+  const node = await WatchedNode.start()
+  try {
+    // Reverse the order, so that a key is written before it is read.
+    const operations = (await operationsOf(node.port)).toReversed()
+    const undone: string[] = []
+    for (const operation of operations) {
+      const conversations = conversationsOf(askedOf(operation))
+      const codes = new Set<string>()
+      let isPast = false
+      for (let seed = 0; seed < 500 && !isPast; seed++) {
+        const sample = await fc.sample(conversations, { numRuns: 1, seed, plugins: [fc.unbiased()] })
+        const pieces = sample.map(({ bytes }) => bytes)
+        const received = (await conversation(node.port, pieces)).received.toString()
+        for (const code of received.match(/(?<="code":")[\w-]+/g) ?? []) codes.add(code)
+        isPast = /HTTP\/1\.1 [23]\d\d /.test(received) || !codes.isDisjointFrom(PAST_VALIDATION)
       }
-      expect(operations.length).toBeGreaterThan(20)
-      expect(undone).toEqual([])
-    } finally {
-      await node.end()
+      if (!isPast) undone.push(`${operation.method} ${operation.path}: ${[...codes].join(', ')}`)
     }
-  },
-)
+    expect(operations.length).toBeGreaterThan(20)
+    expect(undone).toEqual([])
+  } finally {
+    await node.end()
+  }
+})
 
 it('connections of clients count as descriptors, and those in the pool of the relay do not', async () => {
   const node = await WatchedNode.start()
@@ -91,14 +87,14 @@ it('connections of clients count as descriptors, and those in the pool of the re
   const request = Buffer.from(`${head}\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
   const answers = await Promise.all(Array.from({ length: 4 }, () => conversation(node.port, [request])))
   for (const { received } of answers) expect(received.toString()).toMatch(/^HTTP\/1.1 200/)
-  await expect.poll(descriptors, { timeout: 20_000 }).toBeLessThanOrEqual(before)
+  await expect.poll(descriptors).toBeLessThanOrEqual(before)
 
   const open = Array.from({ length: 8 }, () => connect(node.port, '127.0.0.1'))
   onTestFinished(() => open.forEach((socket) => socket.destroy()))
-  await expect.poll(descriptors, { timeout: 20_000 }).toBeGreaterThan(before + 2)
+  await expect.poll(descriptors).toBeGreaterThan(before + 2)
 })
 
-it('--replay reproduces a saved conversation', { timeout: 120_000 }, async () => {
+it('--replay reproduces a saved conversation', async () => {
   const folder = join(mkdtempSync(join(tmpdir(), 'quorate-')), 'http')
   mkdirSync(folder)
   const file = join(folder, 'talk--found.bin')

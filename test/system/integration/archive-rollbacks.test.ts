@@ -15,8 +15,6 @@ import { type Contents, contentsOf } from '../../tools/transfer/archive/point-co
 import { readBackup } from '../../tools/transfer/backups.ts'
 import { keyUrl, send } from './stored-values.ts'
 
-vi.setConfig({ testTimeout: 300_000 })
-
 const BUCKETS: Readonly<Record<string, object>> = {
   fed: { conflict: 'lww', changesSeconds: 3600 },
   volatile: { conflict: 'lww', changesSeconds: 3600, durability: 'memory' },

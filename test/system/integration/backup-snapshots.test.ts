@@ -26,7 +26,7 @@ beforeAll(async () => {
   const imported = await runCli(['import', '-', '--bucket', 'bank', '--url', url, '--retry-for', '2m'], { stdin })
   if (imported.status !== 0) throw new Error(imported.stderr)
   await cluster.call(cluster.node(0), 'PUT', '/v1/kv/albums/k', { body: 'not atomic' })
-}, WITHIN.timeout)
+})
 afterAll(() => cluster.stop())
 
 /** Moves money from one account to many, so that the writes reach every page. Returns whether it was acknowledged. */
@@ -58,11 +58,11 @@ async function untilNoSnapshotIsOpen(): Promise<void> {
     const isFree = async () =>
       (await cluster.json<{ snapshots: { open: number } }>(node, '/v1/stats')).snapshots.open === 0
     // An unused snapshot would last for a minute.
-    await until(`${node.name} holds no snapshot`, isFree, 30_000)
+    await until(`${node.name} holds no snapshot`, isFree)
   }
 }
 
-test('a backup during transfers restores to the right total', WITHIN, async () => {
+test('a backup during transfers restores to the right total', async () => {
   let acknowledged = 0
   let isOver = false
   const load = (async (): Promise<void> => {
@@ -83,7 +83,7 @@ test('a backup during transfers restores to the right total', WITHIN, async () =
   expectTotal(Buffer.from((await runCli(['export', '--bucket', 'bank', '--url', target.url])).stdout))
 })
 
-test('an export shows nothing that was written while its reader stalled', WITHIN, async () => {
+test('an export shows nothing that was written while its reader stalled', async () => {
   const args = ['export', '--bucket', 'bank', '--url', url, '--require-snapshot']
   const before = await runPiped(args)
   const stalled = await runPiped(args, async () => {
@@ -94,7 +94,7 @@ test('an export shows nothing that was written while its reader stalled', WITHIN
   expect(balancesIn((await runPiped(args)).stdout)).not.toEqual(balancesIn(before.stdout))
 })
 
-test('a pipe outlives a holder with live data, and the next backup takes a snapshot without it', WITHIN, async () => {
+test('a pipe outlives a holder with live data, and the next backup takes a snapshot without it', async () => {
   const file = join(cluster.folder, 'without-a-member')
   // Not every member need be a holder, but of two that restart, one is.
   const piped = await runPiped(

@@ -6,14 +6,13 @@ import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 
 const MIB = 2 ** 20
-const LONG = { timeout: 180_000 }
 const PATIENT = { 'quorate-timeout': '60s' }
 type Fields = Record<string, unknown>
 let cluster: TestCluster
 
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
-}, LONG.timeout)
+})
 afterAll(() => cluster.stop())
 
 async function batch(node: number, ops: readonly Fields[]): Promise<Fields[]> {
@@ -25,7 +24,7 @@ async function batch(node: number, ops: readonly Fields[]): Promise<Fields[]> {
 
 const keys = (length: number): string[] => Array.from({ length }, (_, index) => `k${index}`)
 
-test('pages with values hold every key once, wherever their size cuts them', LONG, async () => {
+test('pages with values hold every key once, wherever their size cuts them', async () => {
   const sizeOf = (key: string): number => (key.endsWith('0') ? MIB : 5)
   for (const digit of '0123456789') {
     const some = keys(120).filter((key) => key.endsWith(digit))
@@ -49,7 +48,7 @@ test('pages with values hold every key once, wherever their size cuts them', LON
   expect(pages).toBeGreaterThanOrEqual(4)
 })
 
-test('several batches of 1000 large reads are answered in bounded memory', LONG, async () => {
+test('several batches of 1000 large reads are answered in bounded memory', async () => {
   const text = 'x'.repeat(MIB)
   await batch(
     0,
@@ -65,7 +64,7 @@ test('several batches of 1000 large reads are answered in bounded memory', LONG,
   expect(Number(/^process_resident_memory_bytes (\S+)/m.exec(metrics)?.[1])).toBeLessThan(1000 * MIB)
 })
 
-test('an encoding and an exact expiry reach a replica that was down, and survive its restart', LONG, async () => {
+test('an encoding and an exact expiry reach a replica that was down, and survive its restart', async () => {
   const base64 = gzipSync('hello').toString('base64')
   const expires = new Date(Date.now() + 3_600_001).toISOString()
   const name = { bucket: 'pages', key: 'home' }

@@ -30,7 +30,7 @@ beforeAll(async () => {
   writeFileSync(join(folder, 'tokens'), formatAuthFile(tokens), { mode: 0o600 })
   const args = ['--partitions', '16', ...SLOW_FAILURE_DETECTION, '--auth-file', join(folder, 'tokens')]
   cluster = resources.use(await startCluster({ args, token: 'admin', timeoutMs: TEST_MS }))
-}, TEST_MS)
+})
 afterAll(() => resources.disposeAsync())
 
 async function ask(method: string, path: string, json?: object): Promise<string> {
@@ -52,46 +52,38 @@ function pairsIn({ stdout }: Ran): readonly PairResult[] {
 }
 
 if (IS_RELEASE)
-  test(
-    'over slow links, reads are stale at R = W = 1 and never where the quorums overlap',
-    { timeout: TEST_MS },
-    async () => {
-      await ask('PUT', '/v1/kv/notes/mine', { kept: true })
-      await ask('PUT', '/v1/dev/links', { delayMs: 400 })
-      onTestFinished(async () => {
-        await ask('PUT', '/v1/dev/links', {})
-      })
-      const ran = await bench('--json', '--bucket', 'notes')
-      expect(ran.status, ran.stderr).toBe(0)
-      const pairs = pairsIn(ran)
-      expect(pairs.filter(({ reads }) => reads >= 4)).toHaveLength(9)
-      expect(pairs.find(({ r, w }) => r === 'one' && w === 'one')?.stale).toBeGreaterThan(0)
-      expect(pairs.filter(({ r, w }) => SIZES[r] + SIZES[w] > 3).map(({ stale }) => stale)).toEqual([0, 0, 0, 0, 0, 0])
+  test('over slow links, reads are stale at R = W = 1 and never where the quorums overlap', async () => {
+    await ask('PUT', '/v1/kv/notes/mine', { kept: true })
+    await ask('PUT', '/v1/dev/links', { delayMs: 400 })
+    onTestFinished(async () => {
       await ask('PUT', '/v1/dev/links', {})
-      expect(JSON.parse(await ask('GET', '/v1/kv/notes?r=all'))).toMatchObject({ keys: ['mine'] })
-    },
-  )
+    })
+    const ran = await bench('--json', '--bucket', 'notes')
+    expect(ran.status, ran.stderr).toBe(0)
+    const pairs = pairsIn(ran)
+    expect(pairs.filter(({ reads }) => reads >= 4)).toHaveLength(9)
+    expect(pairs.find(({ r, w }) => r === 'one' && w === 'one')?.stale).toBeGreaterThan(0)
+    expect(pairs.filter(({ r, w }) => SIZES[r] + SIZES[w] > 3).map(({ stale }) => stale)).toEqual([0, 0, 0, 0, 0, 0])
+    await ask('PUT', '/v1/dev/links', {})
+    expect(JSON.parse(await ask('GET', '/v1/kv/notes?r=all'))).toMatchObject({ keys: ['mine'] })
+  })
 
 test.for([
   ['single', { n: 1, mode: 'lww' }, 'each key has one replica'],
   ['ordered', { mode: 'atomic' }, 'uses a majority'],
-] as const)(
-  'the bucket %s has no stale reads, and a warning says why',
-  { timeout: TEST_MS },
-  async ([bucket, settings, warning]) => {
-    await ask('PUT', `/v1/buckets/${bucket}`, settings)
-    const ran = await bench('--bucket', bucket, '--value-size', '0')
-    expect(ran).toMatchObject({ status: 0, stderr: saying(warning) })
-    expect(ran.stdout.match(/ 0 of [1-9]/g)).toHaveLength(9)
-    expect(ran.stdout).not.toContain('can be stale')
-  },
-)
+] as const)('the bucket %s has no stale reads, and a warning says why', async ([bucket, settings, warning]) => {
+  await ask('PUT', `/v1/buckets/${bucket}`, settings)
+  const ran = await bench('--bucket', bucket, '--value-size', '0')
+  expect(ran).toMatchObject({ status: 0, stderr: saying(warning) })
+  expect(ran.stdout.match(/ 0 of [1-9]/g)).toHaveLength(9)
+  expect(ran.stdout).not.toContain('can be stale')
+})
 
-test('a token that may not write ends the command before it measures', { timeout: TEST_MS }, async () => {
+test('a token that may not write ends the command before it measures', async () => {
   expect(await bench('--token', 'reader')).toEqual({ status: 1, stdout: '', stderr: saying('403') })
 })
 
-test('with a dead member, only the pairs that need all replicas fail', { timeout: TEST_MS }, async () => {
+test('with a dead member, only the pairs that need all replicas fail', async () => {
   await cluster.kill(2)
   const ran = await bench('--json')
   expect(ran).toMatchObject({ status: 1, stderr: saying(/node-2.*quorum-not-met/s) })

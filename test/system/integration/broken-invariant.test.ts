@@ -39,4 +39,4 @@ test('a node logs a broken invariant and exits with status 1, but survives anoth
     expect(await node.exited, place).toEqual({ code: 1, signal: null })
     expect(readFileSync(logFile, 'utf8')).toMatch(/invariant broken: planted.*planted-bug\.ts.*this node must stop/)
   }
-}, 120_000)
+})

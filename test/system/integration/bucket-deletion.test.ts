@@ -7,8 +7,7 @@ import { startCluster, type TestCluster } from '../../../src/tools/testing/index
 
 const KEYS = 1000
 const VALUE_BYTES = 4000
-const WITHIN_MS = 120_000
-const EVENTUALLY = { timeout: 60_000, interval: 200 }
+const EVENTUALLY = { interval: 200 }
 
 /** The fields of the responses that the test reads. */
 interface Body {
@@ -21,7 +20,7 @@ interface Body {
 
 let cluster: TestCluster
 
-beforeAll(async () => void (cluster = await startCluster({ nodes: 3, args: ['--partitions', '32'] })), WITHIN_MS)
+beforeAll(async () => void (cluster = await startCluster({ nodes: 3, args: ['--partitions', '32'] })))
 afterAll(() => cluster.stop())
 
 async function ask(node: number, method: string, path: string, body?: object | string, headers = {}) {
@@ -51,7 +50,7 @@ function diskBytes(node: number): number {
 const everyNode = <T>(of: (node: number) => Promise<T>): Promise<T[]> => Promise.all([0, 1, 2].map(of))
 const PATIENT = { 'quorate-timeout': '30000' }
 
-test('a deleted bucket stays deleted, and its space is given back', { timeout: 2 * WITHIN_MS }, async () => {
+test('a deleted bucket stays deleted, and its space is given back', async () => {
   const { context } = await ask(0, 'PUT', '/v1/kv/pages/0', 'old', PATIENT)
   await ask(0, 'PUT', '/v1/kv/other/k', 'kept', { ...PATIENT, 'quorate-w': 'all' })
   expect((await ask(1, 'PUT', '/v1/buckets/pages', { conflict: 'lww' })).json.code).toBe('bucket-fixed')

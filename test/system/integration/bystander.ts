@@ -55,7 +55,7 @@ export class Bystander {
 
   async expectUnharmed(): Promise<void> {
     const before = this.#acknowledged.length
-    await until('the application has written again', () => this.#acknowledged.length > before, 60_000)
+    await until('the application has written again', () => this.#acknowledged.length > before)
     for (const key of [...this.#acknowledged]) assert.equal(await send('GET', this.#urlOf(key)), key)
     for (const key of this.#deleted) assert.equal((await fetch(this.#urlOf(key), { method: 'HEAD' })).status, 404, key)
   }

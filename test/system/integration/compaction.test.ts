@@ -8,8 +8,6 @@ import { startCluster, type TestCluster } from '../../../src/tools/testing/index
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { configure, keyUrl, send } from './stored-values.ts'
 
-const WITHIN = { timeout: 240_000 }
-
 let cluster: TestCluster
 
 const compact = (...flags: string[]): Promise<Ran> =>
@@ -23,10 +21,10 @@ function filesWith(text: string): string[] {
 
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 2, args: SLOW_FAILURE_DETECTION })
-}, WITHIN.timeout)
+})
 afterAll(() => cluster.stop())
 
-test('deleted and overwritten values leave the files, and live ones stay', WITHIN, async () => {
+test('deleted and overwritten values leave the files, and live ones stay', async () => {
   const { url } = cluster.node(0)
   await configure(url, 'notes', { conflict: 'lww' })
   await send('PUT', keyUrl(url, 'notes', 'deleted'), 'old secret'.repeat(10_000))
@@ -39,7 +37,7 @@ test('deleted and overwritten values leave the files, and live ones stay', WITHI
   expect(filesWith('new text')).toHaveLength(2)
 })
 
-test('copies that the node does not own are named and kept', WITHIN, async () => {
+test('copies that the node does not own are named and kept', async () => {
   const inData = (name: string): string => join(cluster.node(1).dataDirectory, name)
   const copies = ['log-00000001.bak', 'quarantine-log-00000001', 'set-aside-notes-01234567.jsonl']
   for (const name of [...copies, 'notes.txt']) writeFileSync(inData(name), 'old secret')
@@ -58,7 +56,7 @@ test.each(['dryRun=true', 'prefix=a', 'id=nonsense'])('the route refuses ?%s', a
   expect(await response.json()).toMatchObject({ code: 'bad-query' })
 })
 
-test('a member that is down fails the command, also with --json', WITHIN, async () => {
+test('a member that is down fails the command, also with --json', async () => {
   await cluster.kill(1, 'SIGKILL')
   const { status, stdout, stderr } = await compact('--json')
   expect(status).toBe(1)

@@ -74,7 +74,6 @@ export class Containers {
         const answer = await this.#http.call(node.url, 'GET', '/healthz').catch(() => null)
         return answer?.status === 200 && answer.body.toString().includes('"recovered":true')
       },
-      30_000,
     )
     this.#found = [...this.#found, node]
   }
@@ -125,7 +124,6 @@ export class Containers {
           ({ members }) => members.length === NODES && members.every(({ status }) => status !== 'unreachable'),
         )
       },
-      30_000,
     )
     return ids.join()
   }

@@ -15,7 +15,7 @@ const UPDATES: Readonly<Record<string, readonly [string, object]>> = {
   map: ['update', { set: { tea: 1 } }],
 }
 
-test('every key returns in its mode, after the loss of one copy of the settings and of both', WITHIN, async () => {
+test('every key returns in its mode, after the loss of one copy of the settings and of both', async () => {
   const cluster = await startCluster({ nodes: 1, timeoutMs: WITHIN.timeout })
   onTestFinished(() => cluster.stop())
   const { url, dataDirectory } = cluster.node(0)

@@ -54,10 +54,10 @@ beforeAll(async () => {
   await cluster.kill(0, 'SIGTERM')
   const log = join(cluster.node(0).dataDirectory, 'log-00000001')
   writeFileSync(log, readFileSync(log, 'latin1').replaceAll('victim', 'VICTIM'), 'latin1')
-}, WITHIN.timeout)
+})
 afterAll(() => Promise.all([cluster.stop(), standby.stop()]))
 
-test('a sole member names its damage, starts with --accept-loss, and warns', WITHIN, async () => {
+test('a sole member names its damage, starts with --accept-loss, and warns', async () => {
   const refusal = await cluster.restart(0).then(() => 'started', String)
   expect(refusal).toMatch(/(status|code|with) 1\b[^]*log-00000001: batches/)
   await cluster.restart(0, { args: [`--accept-loss=unknown,${/--accept-loss (\w+)/.exec(refusal)?.[1]}`] })
@@ -65,7 +65,7 @@ test('a sole member names its damage, starts with --accept-loss, and warns', WIT
   expect((await cli('cluster')).stderr).toMatch(/--overwrite[^]*repair --accept-loss/)
 })
 
-test('a new mirror and a running one exit, and leave the standby whole', WITHIN, async () => {
+test('a new mirror and a running one exit, and leave the standby whole', async () => {
   const started = await mirror('--once', '--prune')
   expect(await valuesAt(standby.node(0).url)).toEqual(WHOLE)
   expect(started).toMatchObject(REFUSED)
@@ -73,20 +73,20 @@ test('a new mirror and a running one exit, and leave the standby whole', WITHIN,
   expect(await valuesAt(standby.node(0).url)).toEqual(WHOLE)
 })
 
-test('a backup keeps the earlier file', WITHIN, async () => {
+test('a backup keeps the earlier file', async () => {
   const good = readFileSync(backupFile())
   expect(await cli('backup', backupFile())).toMatchObject({ status: 0, stderr: saying(/may lack keys[^]*is kept as/) })
   expect(readFileSync(earlierFile())).toEqual(good)
 })
 
-test('a restore warns of values that may be rolled back, and --overwrite replaces them', WITHIN, async () => {
+test('a restore warns of values that may be rolled back, and --overwrite replaces them', async () => {
   expect(await cli('restore', earlierFile())).toMatchObject({ status: 0, stderr: saying('older than the backup') })
   expect(await valuesAt(url)).toEqual(['old', 'victim', 'text'])
   expect(await cli('restore', earlierFile(), '--overwrite')).toMatchObject({ status: 0 })
   expect(await valuesAt(url)).toEqual(WHOLE)
 })
 
-test('accepting the loss ends the warnings, and lets a mirror run', WITHIN, async () => {
+test('accepting the loss ends the warnings, and lets a mirror run', async () => {
   expect(await cli('repair', '--accept-loss')).toMatchObject({ status: 0, stdout: saying('node-0') })
   expect(JSON.parse(await send('GET', `${url}/v1/cluster`))).toMatchObject({ warnings: [] })
   expect((await cli('backup', backupFile())).stderr).not.toContain('may lack')

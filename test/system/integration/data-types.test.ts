@@ -9,7 +9,6 @@ import { type Client, connect } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 
-const LONG = { timeout: 180_000 }
 const directory = mkdtempSync(join(tmpdir(), 'quorate-data-types-'))
 let cluster: TestCluster
 let db: Client
@@ -18,7 +17,7 @@ beforeAll(async () => {
   cluster = await startCluster({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
   db = await connect(cluster.urls, { timeout: '60s' })
   for (const conflict of ['counter', 'set', 'map', 'atomic'] as const) await db.createBucket(conflict, { conflict })
-}, LONG.timeout)
+})
 
 afterAll(async () => {
   await db.close()
@@ -41,7 +40,7 @@ async function cli(...args: readonly string[]): Promise<string> {
   return stdout.trim()
 }
 
-test('values keep long numbers and any field name, and appear in listings and batches', LONG, async () => {
+test('values keep long numbers and any field name, and appear in listings and batches', async () => {
   expect(await send('POST', 'kv/counter/big/increment', '{"by": 9007199254740993}')).toEqual([
     200,
     '{"value":"9007199254740993"}',
@@ -78,11 +77,11 @@ test.each([
   ['POST', 'set/k/update', `{"add": ["${'x'.repeat(1025)}"]}`, 413, 'value-too-large'],
   ['POST', 'map/k/update', `{"set": {"a": ${'['.repeat(100_000)}${']'.repeat(100_000)}}}`, 400, 'bad-body'],
   ['POST', 'map/k/update', `{"set": {"a": "${'x'.repeat(256 << 10)}"}}`, 413, 'collection-too-large'],
-])('%s %s is refused, case %#', LONG, async (method, path, body, status, code) => {
+])('%s %s is refused, case %#', async (method, path, body, status, code) => {
   expect(JSON.parse((await send(method, `kv/${path}`, body))[1])).toMatchObject({ status, code })
 })
 
-test.each([true, false])('the client counts and edits, with batch=%s', LONG, async (batch) => {
+test.each([true, false])('the client counts and edits, with batch=%s', async (batch) => {
   await using own = await connect(cluster.urls, { batch, timeout: '60s' })
   const keys = ['x', 'y'].map((key) => `${key}-${batch}`)
   const each = <T>(call: (key: string) => Promise<T>): Promise<T[]> => Promise.all(keys.map(call))
@@ -103,7 +102,7 @@ test.each([true, false])('the client counts and edits, with batch=%s', LONG, asy
   await expect(tags.increment('k', 0.5)).rejects.toThrow('safe integer')
 })
 
-test('the CLI increments and updates', LONG, async () => {
+test('the CLI increments and updates', async () => {
   expect([await cli('incr', 'counter', 'cli'), await cli('incr', 'counter', 'cli', '-5')]).toEqual(['1', '-4'])
   expect(await cli('incr', 'atomic', 'cli', '--by', '7')).toBe('7')
   expect(await cli('update', 'set', 'cli', '--add', 'b', '--add', 'a')).toBe('["a","b"]')
@@ -112,7 +111,7 @@ test('the CLI increments and updates', LONG, async () => {
   expect(await cli('update', 'map', 'long', '--set', 'n=12345678901234567891')).toBe('{"n":12345678901234567891}')
 })
 
-test('a backup restores content types and metadata that headers cannot carry', LONG, async () => {
+test('a backup restores content types and metadata that headers cannot carry', async () => {
   const many = Object.fromEntries(Array.from({ length: 2500 }, (_, at) => [at.toString(36), '']))
   // The first "é" makes the backup read its key with a single GET.
   const values = [{ contentType: 'x'.repeat(100_000), meta: { a: 'é' } }, { meta: many }, { meta: { a: ' é ' } }]
@@ -133,7 +132,7 @@ test('a backup restores content types and metadata that headers cannot carry', L
   ).toMatchObject({ results: values })
 })
 
-test('a backup restores the same values however often it is loaded, and an import replaces them', LONG, async () => {
+test('a backup restores the same values however often it is loaded, and an import replaces them', async () => {
   await db.bucket('counter').increment('saved', 41, { ttl: '1h' })
   await db.bucket('set').add('empty', [])
   const names = ['counter', 'set', 'map']

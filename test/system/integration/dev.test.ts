@@ -15,7 +15,6 @@ import { runCli } from '../../tools/cli/fake-node.ts'
 import { IS_RELEASE } from '../../suites.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
-const READY_MS = 60_000
 
 interface Cluster {
   readonly process: ChildProcess
@@ -71,11 +70,7 @@ async function dev(nodes: number | null, basePort: number, ...args: string[]): P
     String(basePort),
     ...args,
   )
-  await until(
-    `ready; standard error: ${stderr()}`,
-    () => stdout().includes('Ctrl-C') || child.exitCode !== null,
-    READY_MS,
-  )
+  await until(`ready; standard error: ${stderr()}`, () => stdout().includes('Ctrl-C') || child.exitCode !== null)
   if (child.exitCode !== null) throw new Error(`dev ended with ${child.exitCode}: ${stderr()}`)
   const found = [...stdout().matchAll(/^ready (\S+) (http:\S+) pid=(\d+)$/gm)].map(([, name = '', url = '', pid]) => ({
     name,
@@ -95,10 +90,10 @@ function alive(pid: number): boolean {
 }
 
 async function noneLeft(cluster: Cluster): Promise<void> {
-  await until('every node has ended', () => cluster.nodes.every(({ pid }) => !alive(pid)), 20_000)
+  await until('every node has ended', () => cluster.nodes.every(({ pid }) => !alive(pid)))
 }
 
-describe('quorate dev', { timeout: 180_000 }, () => {
+describe('quorate dev', () => {
   it('starts a cluster of five nodes, stops them all on exit, and keeps their data across a restart', async () => {
     const basePort = await freeBasePort(5)
     const data = newFolder()
@@ -160,7 +155,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
       await stop(fewer)
     })
 
-  it('names the option that allows more time when it gives up', { timeout: 120_000 }, async () => {
+  it('names the option that allows more time when it gives up', async () => {
     const data = mkdtempSync(join(tmpdir(), 'quorate-dev-'))
     onTestFinished(() => rmSync(data, { recursive: true }))
     const args = ['--nodes', '1', '--base-port', String(await freeBasePort(1)), '--data', data]
@@ -179,18 +174,18 @@ describe('quorate dev', { timeout: 180_000 }, () => {
       expect(metrics).toMatch(new RegExp(`^quorate_storage_memory_bytes_max\\S* ${384 * 2 ** 20}$`, 'm'))
     }
     process.kill(cluster.nodes[1]?.pid ?? Number.NaN, 'SIGKILL')
-    await until('it prints the command', () => /to restart it: .*\n/.test(cluster.stderr()), 10_000)
+    await until('it prints the command', () => /to restart it: .*\n/.test(cluster.stderr()))
     expect(cluster.stderr()).toContain("--memory-shared-by 2 --secret '********'")
     cluster.process.kill('SIGTERM')
     await cluster.exited
     await noneLeft(cluster)
-  }, 120_000)
+  })
 
   it('prints a restart command for a dead node without restarting it, and leaves no nodes running when it is killed', async () => {
     const cluster = await dev(3, await freeBasePort(3), '--memory')
     expect(cluster.nodes).toHaveLength(3)
     process.kill(cluster.nodes[2]?.pid ?? 0, 'SIGKILL')
-    await until('it prints the restart command', () => /to restart it: .*\n/.test(cluster.stderr()), 10_000)
+    await until('it prints the restart command', () => /to restart it: .*\n/.test(cluster.stderr()))
     expect(cluster.stderr()).toContain('node-2 (pid')
     expect(cluster.stderr()).toMatch(/to restart it: npm run -s quorate -- start --name node-2 .*--join/)
     expect((await fetch(`${cluster.nodes[0]?.url}/healthz`)).status).toBe(200)
@@ -208,11 +203,11 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     started.push(npm)
     let stdout = ''
     npm.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()))
-    await until('ready', () => stdout.includes('Ctrl-C'), READY_MS)
+    await until('ready', () => stdout.includes('Ctrl-C'))
     const pid = Number(/pid=(\d+)/.exec(stdout)?.[1])
     expect(alive(pid)).toBe(true)
     npm.kill('SIGTERM')
-    await until('the node has ended', () => !alive(pid), 20_000)
+    await until('the node has ended', () => !alive(pid))
   })
 
   it('reports a port that is in use and exits with 1', async () => {
@@ -230,7 +225,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
   })
 })
 
-describe('quorate start', { timeout: 60_000 }, () => {
+describe('quorate start', () => {
   it('forms a single-node cluster and exits with 0 on SIGTERM', async () => {
     const { child, stdout, stderr, exited } = quorate(
       'start',
@@ -242,7 +237,7 @@ describe('quorate start', { timeout: 60_000 }, () => {
       '0',
       '--memory',
     )
-    await until(`ready; ${stderr()}`, () => stdout().includes('\n') || child.exitCode !== null, READY_MS)
+    await until(`ready; ${stderr()}`, () => stdout().includes('\n') || child.exitCode !== null)
     const [, url = ''] = /^ready alone (http:\/\/127\.0\.0\.1:\d+) pid=\d+$/m.exec(stdout()) ?? []
     expect((await fetch(`${url}/readyz`)).status).toBe(200)
     child.kill('SIGTERM')

@@ -2,7 +2,7 @@
 
 import { readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { ClusterConnection, ReplacedError } from '../../../src/tools/transfer/cluster-connection.ts'
@@ -10,8 +10,7 @@ import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { configure, keyUrl, putAsMirror, send, storedTexts, storedValues } from './stored-values.ts'
 
-vi.setConfig({ testTimeout: 200_000, hookTimeout: 200_000 })
-const POLL = { timeout: 100_000, interval: 100 }
+const POLL = { interval: 100 }
 const args = ['--partitions', '8', '--siblings-max', '3', ...SLOW_FAILURE_DETECTION]
 
 let three: TestCluster

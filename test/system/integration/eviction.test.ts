@@ -14,7 +14,7 @@ let cluster: Cluster
 
 beforeAll(async () => {
   cluster = await Cluster.start({ nodes: 1, args: ['--memory-bytes-max', MEMORY] })
-}, 180_000)
+})
 afterAll(() => cluster.stop())
 
 function call(method: 'GET' | 'PUT' | 'DELETE', path: string, body?: Buffer): Promise<Answer> {
@@ -41,35 +41,27 @@ async function metric(series: string): Promise<number> {
   return Number(lines.find((line) => line.startsWith(`${series} `))?.slice(series.length))
 }
 
-test(
-  'a bucket stays within maxBytes, reports its evictions and refuses a larger value',
-  { timeout: 120_000 },
-  async () => {
-    await configure('small', { preset: 'cache', maxBytes: '512KiB' })
-    expect(await each('PUT', 'small', 2.5 * MIB)).toEqual([201])
-    expect(await each('GET', 'small', 2.5 * MIB)).toEqual([404, 200])
-    expect(await metric('quorate_bucket_bytes_max{bucket="small"}')).toBe(MIB / 2)
-    expect(await metric('quorate_bucket_bytes{bucket="small"}')).toSatisfy(
-      (bytes) => bytes > 0.425 * MIB && bytes <= MIB / 2,
-    )
-    const keys = await metric('quorate_bucket_keys{bucket="small"}')
-    expect(await metric('quorate_evictions_total{bucket="small",reason="memory"}')).toBe(80 - keys)
-    expect(await metric('quorate_cache_reads_total{bucket="small",result="hit"}')).toBe(keys)
-    const refused = await call('PUT', kvPath('small', 'large'), Buffer.alloc(MIB / 2 + 1))
-    expect([refused.status, problemCode(refused)]).toEqual([413, 'value-too-large'])
-  },
-)
+test('a bucket stays within maxBytes, reports its evictions and refuses a larger value', async () => {
+  await configure('small', { preset: 'cache', maxBytes: '512KiB' })
+  expect(await each('PUT', 'small', 2.5 * MIB)).toEqual([201])
+  expect(await each('GET', 'small', 2.5 * MIB)).toEqual([404, 200])
+  expect(await metric('quorate_bucket_bytes_max{bucket="small"}')).toBe(MIB / 2)
+  expect(await metric('quorate_bucket_bytes{bucket="small"}')).toSatisfy(
+    (bytes) => bytes > 0.425 * MIB && bytes <= MIB / 2,
+  )
+  const keys = await metric('quorate_bucket_keys{bucket="small"}')
+  expect(await metric('quorate_evictions_total{bucket="small",reason="memory"}')).toBe(80 - keys)
+  expect(await metric('quorate_cache_reads_total{bucket="small",result="hit"}')).toBe(keys)
+  const refused = await call('PUT', kvPath('small', 'large'), Buffer.alloc(MIB / 2 + 1))
+  expect([refused.status, problemCode(refused)]).toEqual([413, 'value-too-large'])
+})
 
-test(
-  'a bucket without maxBytes gives way to a durable one, and no write is refused',
-  { timeout: 240_000 },
-  async () => {
-    await configure('pages', { preset: 'cache' })
-    expect(await each('PUT', 'pages', 5 * DATA_BYTES)).toEqual([201])
-    expect(await metric('quorate_bucket_bytes{bucket="pages"}')).toBeGreaterThan(0.7 * DATA_BYTES)
-    expect(await metric('quorate_storage_bytes')).toBeLessThan(DATA_BYTES)
-    expect(await each('PUT', 'orders', 10 * MIB)).toEqual([201])
-    expect(await metric('quorate_storage_bytes')).toBeLessThan(DATA_BYTES)
-    expect(await each('GET', 'orders', 10 * MIB)).toEqual([200])
-  },
-)
+test('a bucket without maxBytes gives way to a durable one, and no write is refused', async () => {
+  await configure('pages', { preset: 'cache' })
+  expect(await each('PUT', 'pages', 5 * DATA_BYTES)).toEqual([201])
+  expect(await metric('quorate_bucket_bytes{bucket="pages"}')).toBeGreaterThan(0.7 * DATA_BYTES)
+  expect(await metric('quorate_storage_bytes')).toBeLessThan(DATA_BYTES)
+  expect(await each('PUT', 'orders', 10 * MIB)).toEqual([201])
+  expect(await metric('quorate_storage_bytes')).toBeLessThan(DATA_BYTES)
+  expect(await each('GET', 'orders', 10 * MIB)).toEqual([200])
+})

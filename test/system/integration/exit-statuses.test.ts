@@ -2,14 +2,12 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { MAIN, WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
 
-vi.setConfig({ testTimeout: 240_000 })
-
-const POLL = { timeout: 120_000, interval: 100 }
+const POLL = { interval: 100 }
 
 async function clusterOf(nodes: number): Promise<TestCluster> {
   const cluster = await startCluster({ nodes, args: ['--partitions', '8'], timeoutMs: 120_000 })

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { createClient, CursorExpiredError } from '../../../src/clients/client/index.ts'
 
-test('after a restore of all volumes, only a later cursor gets 410', { timeout: 140_000 }, async () => {
+test('after a restore of all volumes, only a later cursor gets 410', async () => {
   const cluster = await Cluster.start({ nodes: 3, args: [...SLOW_FAILURE_DETECTION, '--partitions', '8'] })
   onTestFinished(() => cluster.stop())
   const nodes = cluster.serving

@@ -12,7 +12,6 @@ const { path, mounted } = smallFileSystem('24m')
 
 test.skipIf(!mounted)(
   'a node on a full disk refuses writes, serves reads and deletes, and accepts writes once space is freed (needs mount)',
-  { timeout: 60_000 },
   async () => {
     await using cluster = await Cluster.start({ nodes: 1, dirOf: () => join(path, 'data') })
     const node = cluster.node(0)
@@ -30,7 +29,6 @@ test.skipIf(!mounted)(
     await until(
       () => `507, not ${answer.status} ${answer.body.toString()}`,
       async () => (answer = await call('PUT', 'refused')).status === 507,
-      10_000,
     )
     expect(problemCode(answer)).toBe('storage-full')
     for (let i = 0; i < 20; i++) expect((await call('GET', `k${i}`)).body.equals(body)).toBe(true)
@@ -41,7 +39,6 @@ test.skipIf(!mounted)(
     await until(
       () => `201, not ${answer.status} ${answer.body.toString()}`,
       async () => (answer = await call('PUT', `again`)).status === 201,
-      20_000,
     )
     expect(node.running).toBe(true)
     for (let i = 0; i < 20; i++) expect((await call('GET', `k${i}`)).status).toBe(i < deleted ? 404 : 200)

@@ -60,4 +60,4 @@ test('a generated client compiles under --strict for reads, siblings, listings a
     const { status, stdout, stderr } = spawnSync(process.execPath, command, { cwd: project, encoding: 'utf8' })
     expect(status, stdout + stderr).toBe(0)
   }
-}, 120_000)
+})

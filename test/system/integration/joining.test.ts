@@ -10,9 +10,6 @@ import { NodeProcess } from '../../../scripts/harness/node-process.ts'
 import { freePorts, type PortPair } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 
-const WITHIN_MS = 60_000
-const OPTIONS = { timeout: 3 * WITHIN_MS }
-
 let scratch = ''
 let ports: PortPair[] = []
 const nodes: NodeProcess[] = []
@@ -33,14 +30,20 @@ const logOf = (node: NodeProcess): string => readFileSync(node.plan.logFile, 'ut
 function start(index: number, ...more: string[]): NodeProcess {
   const name = `node-${index}`
   const logFile = join(scratch, `${nodes.length}.log`)
-  const node = NodeProcess.at(name, ports[index]!, join(scratch, name), ['--partitions', '8', ...SLOW_FAILURE_DETECTION, ...more], { logFile })
+  const node = NodeProcess.at(
+    name,
+    ports[index]!,
+    join(scratch, name),
+    ['--partitions', '8', ...SLOW_FAILURE_DETECTION, ...more],
+    { logFile },
+  )
   nodes.push(node)
   node.start()
   return node
 }
 
 async function ready(node: NodeProcess): Promise<NodeProcess> {
-  await node.ready(WITHIN_MS)
+  await node.ready()
   return node
 }
 
@@ -57,10 +60,10 @@ async function ask(node: NodeProcess, path: string, init?: RequestInit): Promise
 async function untilExplained(node: NodeProcess, ...causes: string[]): Promise<void> {
   const isExplained = async (): Promise<boolean> =>
     [await ask(node, '/readyz'), logOf(node)].every((text) => causes.every((cause) => text.includes(cause)))
-  await until(() => node.logTail(), isExplained, WITHIN_MS)
+  await until(() => node.logTail(), isExplained)
 }
 
-test('a node that cannot join names the cause in its readiness and its log', OPTIONS, async () => {
+test('a node that cannot join names the cause in its readiness and its log', async () => {
   const secret = ['--secret', 'a secret of the first node']
   const first = await ready(start(0, ...secret))
   const clientAddress = `127.0.0.1:${first.plan.clientPort}`
@@ -82,14 +85,14 @@ async function loseFirstOfTwo(): Promise<NodeProcess> {
   const first = await ready(start(0))
   const second = await ready(start(1, '--join', peerAddress(0), '--log-level', 'debug'))
   const isSettled = async (): Promise<boolean> => (await ask(second, '/v1/cluster')).includes('"change":null')
-  await until('the second node has joined', isSettled, WITHIN_MS)
+  await until('the second node has joined', isSettled)
   expect(await ask(second, '/v1/kv/orders/1', { method: 'PUT', body: 'paid' })).toMatch(/^201/)
   await first.kill()
   rmSync(first.plan.dir, { recursive: true })
   return second
 }
 
-test('the first node rejoins with its usual command after losing its disk', OPTIONS, async () => {
+test('the first node rejoins with its usual command after losing its disk', async () => {
   await loseFirstOfTwo()
   const again = start(0)
   const isRebuilt = async (): Promise<boolean> => {
@@ -97,22 +100,22 @@ test('the first node rejoins with its usual command after losing its disk', OPTI
     expect(answer).not.toMatch(/^404/)
     return answer === '200 paid'
   }
-  await until('the key is rebuilt', isRebuilt, WITHIN_MS)
+  await until('the key is rebuilt', isRebuilt)
 })
 
-test("a stranger at a dead member's address is not pulled into its cluster", OPTIONS, async () => {
+test("a stranger at a dead member's address is not pulled into its cluster", async () => {
   const second = await loseFirstOfTwo()
   const flags = ['--join', peerAddress(3), '--expect', '2']
   const stranger = NodeProcess.at('stranger', ports[0]!, join(scratch, 'stranger'), flags)
   nodes.push(stranger)
   stranger.start()
   const hasRefused = (): boolean => logOf(second).split('stranger is in no cluster yet').length > 2
-  await until('the old cluster has called twice', hasRefused, WITHIN_MS)
+  await until('the old cluster has called twice', hasRefused)
   expect(await ask(second, '/v1/cluster')).not.toContain('"name":"stranger"')
   expect(await ask(stranger, '/readyz')).toContain('1 more member is expected')
 })
 
-test('the first node stops if its peer returns late, and rejoins as its message says', OPTIONS, async () => {
+test('the first node stops if its peer returns late, and rejoins as its message says', async () => {
   await (await loseFirstOfTwo()).kill()
   const alone = await ready(start(0))
   start(1)
@@ -128,5 +131,5 @@ test('the first node stops if its peer returns late, and rejoins as its message 
 
   rmSync(alone.plan.dir, { recursive: true })
   const rebuilt = await ready(start(0, '--join', peerAddress(1)))
-  await until('the key is rebuilt', async () => (await ask(rebuilt, '/v1/kv/orders/1')) === '200 paid', WITHIN_MS)
+  await until('the key is rebuilt', async () => (await ask(rebuilt, '/v1/kv/orders/1')) === '200 paid')
 })

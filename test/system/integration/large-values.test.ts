@@ -14,7 +14,7 @@ function valueOf(mark: number): Buffer {
   return value
 }
 
-test('16 MiB values are read back intact', { timeout: 180_000 }, async () => {
+test('16 MiB values are read back intact', async () => {
   await using cluster = await Cluster.start({
     nodes: 3,
     args: [
@@ -71,7 +71,7 @@ test('16 MiB values are read back intact', { timeout: 180_000 }, async () => {
   wiped.start()
   await wiped.ready()
   await cluster.whole()
-  await until('the wiped node is rebuilt', async () => (await cluster.repair(wiped)).filling === 0, 60_000)
+  await until('the wiped node is rebuilt', async () => (await cluster.repair(wiped)).filling === 0)
   await cluster.node(0).kill()
   const { body } = await ask(1, 'GET', 'v2')
   expect(body.equals(valueOf(3))).toBe(true)

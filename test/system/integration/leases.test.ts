@@ -7,9 +7,6 @@ import { type Bucket, type ClientOptions, connect } from '../../../src/clients/c
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { withSteadyLeaseOwners } from './stalls.ts'
 
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 })
-const SOON = { timeout: 60_000 }
-
 let cluster: TestCluster
 
 interface Reply {
@@ -48,7 +45,7 @@ async function waiters(node: number): Promise<number> {
 async function storeExpired(key: string, body: string): Promise<void> {
   await call(0, 'PUT', `kv/pages/${key}?ttl=1ms&w=all&sloppy=false`, {}, { body })
   for (let node = 0; node < 5; node++)
-    await expect.poll(async () => (await call(node, 'GET', `kv/pages/${key}`)).status, SOON).toBe(404)
+    await expect.poll(async () => (await call(node, 'GET', `kv/pages/${key}`)).status).toBe(404)
 }
 
 function testOfOneHolder(title: string, check: () => Promise<void>): void {
@@ -99,20 +96,23 @@ describe('over HTTP', () => {
     expect(replies.filter(({ token }) => token).length).toBeLessThanOrEqual(1)
   })
 
-  testOfOneHolder('a waiter gives up at its timeout, leaves with its connection, and learns of a negative entry', async () => {
-    const { token } = await read(0, 'absent')
-    const late = await read(1, 'absent', { 'quorate-timeout': '1s' })
-    expect([late.status, late.token, late.headers.get('retry-after')]).toEqual([404, null, '1'])
-    const leaving = new AbortController()
-    const gone = read(1, 'absent', {}, { signal: leaving.signal }).catch(() => 'gone')
-    const staying = read(1, 'absent')
-    await expect.poll(() => waiters(1), SOON).toBe(2)
-    leaving.abort()
-    await expect.poll(() => waiters(1), { timeout: 30_000 }).toBe(1)
-    expect((await call(2, 'DELETE', 'kv/pages/absent', { 'quorate-lease-token': token })).status).toBe(204)
-    const negative = await staying
-    expect([await gone, negative.token, negative.headers.get('quorate-negative')]).toEqual(['gone', null, '?1'])
-  })
+  testOfOneHolder(
+    'a waiter gives up at its timeout, leaves with its connection, and learns of a negative entry',
+    async () => {
+      const { token } = await read(0, 'absent')
+      const late = await read(1, 'absent', { 'quorate-timeout': '1s' })
+      expect([late.status, late.token, late.headers.get('retry-after')]).toEqual([404, null, '1'])
+      const leaving = new AbortController()
+      const gone = read(1, 'absent', {}, { signal: leaving.signal }).catch(() => 'gone')
+      const staying = read(1, 'absent')
+      await expect.poll(() => waiters(1)).toBe(2)
+      leaving.abort()
+      await expect.poll(() => waiters(1)).toBe(1)
+      expect((await call(2, 'DELETE', 'kv/pages/absent', { 'quorate-lease-token': token })).status).toBe(204)
+      const negative = await staying
+      expect([await gone, negative.token, negative.headers.get('quorate-negative')]).toEqual(['gone', null, '?1'])
+    },
+  )
 
   testOfOneHolder('a released lease passes on, and can then not be renewed', async () => {
     const held = { 'quorate-lease-token': (await read(0, 'released')).token, 'quorate-lease': '60s' }
@@ -196,15 +196,15 @@ describe('getOrCompute', () => {
     await vi.waitFor(async () => {
       expect(await bucket.getOrCompute('refreshed', () => Promise.reject(new Error('down')), { onError })).toBe('old')
       expect(onError).toHaveBeenCalledWith(new Error('down'))
-    }, SOON)
+    })
     const refresh = gated()
     const compute = vi.fn(refresh.compute)
     await vi.waitFor(async () => {
       expect(await bucket.getOrCompute('refreshed', compute)).toBe('old')
       expect(compute).toHaveBeenCalledOnce()
-    }, SOON)
+    })
     refresh.resolve('new')
-    await expect.poll(() => bucket.get('refreshed'), SOON).toBe('new')
+    await expect.poll(() => bucket.get('refreshed')).toBe('new')
   })
 
   testOfOneHolder('remembers undefined', async () => {
@@ -271,7 +271,7 @@ describe('getOrCompute', () => {
 test('a draining node sends its waiters elsewhere', async () => {
   await read(0, 'drained')
   const waiting = read(4, 'drained')
-  await expect.poll(() => waiters(4), SOON).toBe(1)
+  await expect.poll(() => waiters(4)).toBe(1)
   await cluster.kill(4, 'SIGTERM')
   expect(codeOf(await waiting)).toBe('503 not-ready')
 })

@@ -51,10 +51,10 @@ beforeAll(async () => {
     const isRebuilt = async (): Promise<boolean> => (await send('GET', `${origin}/v1/repair`)).includes('"filling":0')
     await until('the rebuild has ended', isRebuilt, WITHIN.timeout)
   }
-}, WITHIN.timeout)
+})
 afterAll(() => cluster.stop())
 
-test('in every mode a lost key gets an error, while intact keys and deleted ones work', WITHIN, async () => {
+test('in every mode a lost key gets an error, while intact keys and deleted ones work', async () => {
   for (const bucket of Object.keys(BUCKETS)) {
     for (const origin of cluster.urls)
       expect(await (await fetch(keyUrl(origin, bucket, 'victim'))).json(), bucket).toMatchObject(LOST)
@@ -65,7 +65,7 @@ test('in every mode a lost key gets an error, while intact keys and deleted ones
   }
 })
 
-test('batches and transactions report a lost key', WITHIN, async () => {
+test('batches and transactions report a lost key', async () => {
   const ops = ['kept', 'victim'].map((key) => ({ op: 'get', key }))
   const each = [{ status: 200 }, { status: 500, code: 'value-lost' }]
   expect(await post('/v1/batch', { ops: ops.map((op) => ({ ...op, bucket: 'redis-0' })) })).toMatchObject({
@@ -76,7 +76,7 @@ test('batches and transactions report a lost key', WITHIN, async () => {
   expect(await post('/v1/transactions/redis-0', writing)).toMatchObject({ results: [...each, { status: 201 }] })
 })
 
-test('an HTTP write that depends on a lost key is refused, unless a restore may have sent it', WITHIN, async () => {
+test('an HTTP write that depends on a lost key is refused, unless a restore may have sent it', async () => {
   const increment = { op: 'increment', by: 1, key: 'victim' }
   const update = { op: 'update', bucket: 'tags', add: ['blue'], key: 'victim' }
   const put = { op: 'put', text: '1', key: 'victim' }
@@ -96,7 +96,7 @@ test('an HTTP write that depends on a lost key is refused, unless a restore may 
   expect(await post('/v1/batch', { ops: restoring })).toMatchObject({ results: [{ status: 200 }, { status: 200 }] })
 })
 
-test('a Redis write that depends on a lost key changes nothing, and works after a DEL', WITHIN, async () => {
+test('a Redis write that depends on a lost key changes nothing, and works after a DEL', async () => {
   using redis = await RawClient.connect(cluster.node(1).sparePort)
   const lost = saying('value-lost')
   const strings = ['INCR @', 'INCRBYFLOAT @ 1', 'APPEND @ a', 'SET @ 1 NX', 'SET @ 1 XX', 'GETSET @ 1', 'EXPIRE @ 9']
@@ -112,7 +112,7 @@ test('a Redis write that depends on a lost key changes nothing, and works after 
   expect(await redis.pipeline('GET kept')).toEqual(['$text'])
 })
 
-test('a Redis read of a lost key fails alone, in a pipeline, a transaction and a script', WITHIN, async () => {
+test('a Redis read of a lost key fails alone, in a pipeline, a transaction and a script', async () => {
   using redis = await RawClient.connect(cluster.node(1).sparePort)
   const lost = saying('value-lost')
   const script = "EVAL return(redis.call('get',KEYS[1]))"
@@ -130,7 +130,7 @@ test('a Redis read of a lost key fails alone, in a pipeline, a transaction and a
   expect(await redis.pipeline('SELECT 1', 'GET victim', 'GET kept')).toEqual(['+OK', lost, '$text'])
 })
 
-test('no command of a script takes a lost key for empty', WITHIN, async () => {
+test('no command of a script takes a lost key for empty', async () => {
   using redis = await RawClient.connect(cluster.node(1).sparePort)
   for (const call of [
     "'getdel',KEYS[1]",
@@ -144,7 +144,7 @@ test('no command of a script takes a lost key for empty', WITHIN, async () => {
   }
 })
 
-test('transactions and scripts store the deletion of a lost key', WITHIN, async () => {
+test('transactions and scripts store the deletion of a lost key', async () => {
   using redis = await RawClient.connect(cluster.node(1).sparePort)
   const script = "EVAL return(redis.call('del',KEYS[1]))"
   const deletes = {
@@ -163,12 +163,12 @@ test('transactions and scripts store the deletion of a lost key', WITHIN, async 
   }
 })
 
-test('a feed still reports a deletion', WITHIN, async () => {
+test('a feed still reports a deletion', async () => {
   await send('DELETE', keyUrl(url, 'files', 'first'))
   expect(await send('GET', `${url}/v1/changes/files`)).toContain('{"key":"first","deleted":true}')
 })
 
-test('the cluster warns, and a backup says that it may lack keys and keeps the earlier file', WITHIN, async () => {
+test('the cluster warns, and a backup says that it may lack keys and keeps the earlier file', async () => {
   expect((await cli('cluster')).stderr).toContain('repair --accept-loss')
   expect(await cli('keys', 'files')).toMatchObject({ status: 0, stderr: saying('may lack keys') })
   expect(await send('GET', `${url}/metrics`)).toContain('\nquorate_unaccepted_losses 2\n')
@@ -177,7 +177,7 @@ test('the cluster warns, and a backup says that it may lack keys and keeps the e
   expect(JSON.parse(verified.stdout)).toMatchObject({ mayLackKeys: true })
 })
 
-test('the earlier backup restores the keys, and accepting the loss ends the errors', WITHIN, async () => {
+test('the earlier backup restores the keys, and accepting the loss ends the errors', async () => {
   const earlier = readdirSync(cluster.directory).find((name) => name.startsWith('nightly.')) ?? ''
   expect(await cli('restore', join(cluster.directory, earlier))).toMatchObject({ status: 0 })
   for (const bucket of Object.keys(BUCKETS)) expect(await statusOf(bucket, 'victim'), bucket).toBe(200)
@@ -191,7 +191,7 @@ test('the earlier backup restores the keys, and accepting the loss ends the erro
   expect((await cli('backup', backupFile())).stderr).not.toContain('may lack')
 })
 
-test('after a lost disk, the tools guard only the bucket that had a single copy', WITHIN, async () => {
+test('after a lost disk, the tools guard only the bucket that had a single copy', async () => {
   for (const n of [1, 2]) {
     await configure(url, `n${n}`, { n, changesSeconds: 3600 })
     await configure(url, `copy${n}`, { n, standby: true })

@@ -10,7 +10,6 @@ import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { configure, keyUrl, send, storedTexts } from './stored-values.ts'
 
-const WITHIN = { timeout: 120_000 }
 const BUCKETS = { files: 'siblings', 'redis-0': 'lww' }
 const KEYS = ['a', 'b', 'lost', 'y', 'z']
 const valueOf = (key: string): string => `<${key}>`.padEnd(1000, '.')
@@ -33,29 +32,29 @@ beforeAll(async () => {
     await configure(url, bucket, { n: 1, conflict, values: 'disk', changesSeconds: 3600 })
     for (const key of KEYS) await send('PUT', keyUrl(url, bucket, key), valueOf(key))
   }
-  await until('all values are on disk', async () => (await metric('quorate_values_on_disk')) === 10, WITHIN.timeout)
+  await until('all values are on disk', async () => (await metric('quorate_values_on_disk')) === 10)
   await cli('backup', fileOf('intact'))
   for (const name of readdirSync(dataDirectory).filter((one) => one.startsWith('values-'))) {
     const file = join(dataDirectory, name)
     writeFileSync(file, readFileSync(file, 'latin1').replaceAll('<lost>', '<LOST>'), { encoding: 'latin1', flag: 'r+' })
   }
-}, WITHIN.timeout)
+})
 afterAll(() => cluster.stop())
 
-test('the metrics show the values on disk', WITHIN, async () => {
+test('the metrics show the values on disk', async () => {
   expect(await metric('quorate_values_disk_bytes')).toBe(10_000)
   expect(await metric('quorate_bucket_disk_bytes{bucket="files"}')).toBe(5000)
   expect(await metric('quorate_storage_bytes')).toBeLessThan(2000)
   expect(await metric('quorate_values_movable_bytes')).toBeLessThan(200)
 })
 
-test('a repair that waits for its scrub finds the values that nobody has read, and fails', WITHIN, async () => {
+test('a repair that waits for its scrub finds the values that nobody has read, and fails', async () => {
   const { status, stdout, stderr } = await cli('repair', '--wait', '--json')
   expect([status, JSON.parse(stdout)]).toMatchObject([1, { scrub: { repaired: 0, unreadable: 2 } }])
   expect(stderr).toContain('no reachable replica has an intact copy of 2 values')
 })
 
-test('a GET, a batch and a listing report value-lost for that key alone', WITHIN, async () => {
+test('a GET, a batch and a listing report value-lost for that key alone', async () => {
   const lost = { status: 500, code: 'value-lost' }
   expect(await json('/v1/kv/files/lost')).toMatchObject(lost)
   const body = JSON.stringify({ ops: ['lost', 'a'].map((key) => ({ op: 'get', bucket: 'files', key })) })
@@ -68,11 +67,11 @@ test('a GET, a batch and a listing report value-lost for that key alone', WITHIN
     cursor = page['cursorAfterKey'] ?? page['cursor']
   }
   expect(seen.flat().map(String).sort()).toEqual(['a', 'b', 'lost: value-lost', 'y', 'z'])
-  await until('the value is counted', async () => (await metric('quorate_values_unreadable')) > 0, WITHIN.timeout)
+  await until('the value is counted', async () => (await metric('quorate_values_unreadable')) > 0)
   expect(await metric('quorate_values_corrupt_total')).toBeGreaterThan(0)
 })
 
-test('the client, the Redis port and the command line name the cause, without a retry', WITHIN, async () => {
+test('the client, the Redis port and the command line name the cause, without a retry', async () => {
   await using db = await connect(url)
   const error = { name: 'QuorateError', code: 'value-lost', status: 500, attempts: [{ code: 'value-lost' }] }
   await expect(db.bucket('files').get('lost')).rejects.toMatchObject(error)
@@ -85,7 +84,7 @@ test('the client, the Redis port and the command line name the cause, without a 
   expect(await cli('get', 'files', 'lost')).toMatchObject({ status: 1, stdout: '', stderr: saying('value-lost') })
 })
 
-test('an export and a backup name the lost key, save the others and fail', WITHIN, async () => {
+test('an export and a backup name the lost key, save the others and fail', async () => {
   const exported = await cli('export', '--bucket', 'files')
   expect(exported).toMatchObject({ status: 1, stderr: saying('"lost" in "files" is left out') })
   const lines = exported.stdout.trim().split('\n')
@@ -99,24 +98,20 @@ test('an export and a backup name the lost key, save the others and fail', WITHI
   })
 })
 
-test(
-  'a mirror names the lost key in every run, copies the others and keeps its own copy of that key',
-  WITHIN,
-  async () => {
-    await using standby = await startCluster({ nodes: 1 })
-    const [to] = standby.urls
-    await send('PUT', keyUrl(to, 'files', 'lost'), 'the last copy')
-    await runCli(['bucket', 'files', 'standby=true', '--url', to])
-    for (const [written, ...flags] of [[4, '--prune'], [0]] as const) {
-      const ran = await runCli(['mirror', '--from', url, '--to', to, '--bucket', 'files', '--once', '--json', ...flags])
-      expect(ran).toMatchObject({ status: 1, stderr: saying('"lost" in "files" is skipped: source: value-lost') })
-      expect(JSON.parse(ran.stdout)).toMatchObject({ written, deleted: 0, skipped: 1 })
-    }
-    expect(await storedTexts(to, 'files', 'lost')).toEqual(['the last copy'])
-  },
-)
+test('a mirror names the lost key in every run, copies the others and keeps its own copy of that key', async () => {
+  await using standby = await startCluster({ nodes: 1 })
+  const [to] = standby.urls
+  await send('PUT', keyUrl(to, 'files', 'lost'), 'the last copy')
+  await runCli(['bucket', 'files', 'standby=true', '--url', to])
+  for (const [written, ...flags] of [[4, '--prune'], [0]] as const) {
+    const ran = await runCli(['mirror', '--from', url, '--to', to, '--bucket', 'files', '--once', '--json', ...flags])
+    expect(ran).toMatchObject({ status: 1, stderr: saying('"lost" in "files" is skipped: source: value-lost') })
+    expect(JSON.parse(ran.stdout)).toMatchObject({ written, deleted: 0, skipped: 1 })
+  }
+  expect(await storedTexts(to, 'files', 'lost')).toEqual(['the last copy'])
+})
 
-test('a restore replaces the lost values, and gives a new bucket its place of values', WITHIN, async () => {
+test('a restore replaces the lost values, and gives a new bucket its place of values', async () => {
   const { status, stdout, stderr } = await cli('restore', fileOf('intact'), '--json')
   expect([status, JSON.parse(stdout)]).toMatchObject([0, { unchanged: 8 }])
   expect(stderr).toContain('"files" has keys with a lost value')

@@ -2,14 +2,13 @@
 // of each key. The tests run in order, on a cluster that begins as a lone node.
 
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import type { NodeProcess } from '../../../scripts/harness/node-process.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { advisedRestoreFlags, Bystander } from './bystander.ts'
 
-vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 })
-const POLL = { timeout: 90_000, interval: 200 }
+const POLL = { interval: 200 }
 const BUCKETS = { single: { n: 1 }, 'single-atomic': { n: 1, conflict: 'atomic' } }
 const PATHS = Object.keys(BUCKETS).flatMap((bucket) => Array.from({ length: 30 }, (_, i) => `/v1/kv/${bucket}/${i}`))
 

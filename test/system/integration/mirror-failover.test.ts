@@ -8,8 +8,7 @@ import { runCli, saying } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-const POLL = { timeout: 30_000, interval: 20 }
+const POLL = { interval: 20 }
 
 async function side() {
   const { url, node } = await servedNode(afterAll)

@@ -15,8 +15,7 @@ import { servedNode } from '../../tools/transfer/served-node.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import { keyUrl, putAsMirror, send, storedTexts, storedValues } from './stored-values.ts'
 
-vi.setConfig({ testTimeout: 200_000 })
-const POLL = { timeout: 100_000, interval: 20 }
+const POLL = { interval: 20 }
 const CURSORS = 'quorate-mirror'
 
 const { url, node } = await servedNode(afterAll)

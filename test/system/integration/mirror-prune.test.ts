@@ -10,8 +10,6 @@ import { runCli, saying } from '../../tools/cli/fake-node.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 import { keyUrl, putAsMirror, send } from './stored-values.ts'
 
-vi.setConfig({ testTimeout: 100_000 })
-
 /** How fast monotonic time runs. The nodes outlive each test, so that time must not go back when one ends. */
 let pace = 1
 const realNow = performance.now.bind(performance)
@@ -147,7 +145,7 @@ test.for(['clear', 'rollback'])('a prune deletes nothing if a %s comes while it 
   const gate = slowDown(main.node, 'get')
   main.node.asked.length = 0
   const running = once()
-  await vi.waitUntil(() => main.node.asked.some((asked) => 'key' in asked && asked.key === 'slow'), 50_000)
+  await vi.waitUntil(() => main.node.asked.some((asked) => 'key' in asked && asked.key === 'slow'))
   const rollback = { type: 'cursor-expired', cause: 'rollback' } as const
   if (event === 'clear') await from.bucket(source).clear()
   else vi.spyOn(main.node, 'changes').mockResolvedValueOnce(rollback).mockResolvedValueOnce(rollback)

@@ -24,8 +24,6 @@ import { servedNode } from '../../tools/transfer/served-node.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import { keyUrl, putAsMirror, send, storedTexts, storedValues } from './stored-values.ts'
 
-vi.setConfig({ testTimeout: 300_000, hookTimeout: 200_000 })
-const POLL = { timeout: 120_000, interval: 50 }
 const SMALL = ['--partitions', '8']
 
 /** The mirror's state exceeds this limit as soon as it names a few dozen keys. */
@@ -72,7 +70,7 @@ async function filled(name: string, keys: string[], settings: BucketChanges = {}
   await bucket.setMany(keys.map((key) => [key, key]))
   // Other nodes hear of a setting by gossip.
   for (const url of source.urls)
-    await expect.poll(() => send('GET', `${url}/v1/buckets/${name}`), POLL).toContain('changesSeconds')
+    await expect.poll(() => send('GET', `${url}/v1/buckets/${name}`)).toContain('changesSeconds')
   return bucket
 }
 
@@ -101,7 +99,7 @@ class Mirror {
   }
 
   async metrics(): Promise<string> {
-    return send('GET', await vi.waitUntil(() => /http:\S+\/metrics/.exec(this.output)?.[0], POLL))
+    return send('GET', await vi.waitUntil(() => /http:\S+\/metrics/.exec(this.output)?.[0]))
   }
 
   /** The first sample of the metric. */
@@ -220,7 +218,7 @@ describe('quorate mirror', () => {
     const mirror = new Mirror('copy', '--metrics-port', '0', '--metrics-host', host)
     expect(await mirror.metric('needs_prune')).toBe(1)
     expect(mirror.output).toContain(`metrics at http://${host}:`)
-    await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
+    await expect.poll(() => mirror.metric('lag_seconds')).toBe(0)
     expect(await mirror.kill('SIGTERM')).toBe(0)
     expect(await mirrorOnce('copy', '--prune')).toMatchObject({ deleted: 49 })
   })
@@ -233,8 +231,8 @@ describe('quorate mirror', () => {
       const copied = async () => Object.keys(await contents(to, name)).sort()
       const mirror = new Mirror(name, '--metrics-port', '0')
       for (const drop of [() => to.deleteBucket(name), () => null]) {
-        await expect.poll(copied, POLL).toEqual(keysUpTo(5))
-        await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
+        await expect.poll(copied).toEqual(keysUpTo(5))
+        await expect.poll(() => mirror.metric('lag_seconds')).toBe(0)
         await drop()
         await bucket.set('key-0', Math.random())
       }
@@ -252,7 +250,7 @@ describe('quorate mirror', () => {
     for (const key of keysUpTo(2)) {
       for (const _ of keysUpTo(5)) await bucket.clear()
       await bucket.set(key, 1)
-      await expect.poll(async () => Object.keys(await contents(to, 'cleared')), POLL).toEqual([key])
+      await expect.poll(async () => Object.keys(await contents(to, 'cleared'))).toEqual([key])
     }
     mirror.signal('SIGSTOP')
     await from.deleteBucket('cleared')
@@ -357,10 +355,10 @@ describe('quorate mirror', () => {
     })
     const mirror = new Mirror('doubt', '--metrics-port', '0')
     const copy = () => storedTexts(target.urls[0], 'doubt', 'k')
-    await expect.poll(copy, POLL).toEqual(['"k"'])
+    await expect.poll(copy).toEqual(['"k"'])
     expect(await mirror.metric('keys_in_doubt')).toBe(1)
     await putAsMirror(target.urls[0], 'doubt', 'k', 'late')
-    await expect.poll(copy, POLL).toEqual(['"k"'])
+    await expect.poll(copy).toEqual(['"k"'])
   })
 })
 
@@ -391,10 +389,10 @@ describe('while processes are killed', () => {
         await bucket.setMany({ changed: Math.random(), deleted: Math.random() })
         const expected = await bucket.get('deleted')
         const killed = new Mirror('late')
-        await vi.waitUntil(async () => (await to.bucket('late').get('deleted', { context: null })) === expected, POLL)
+        await vi.waitUntil(async () => (await to.bucket('late').get('deleted', { context: null })) === expected)
         await killed.kill()
         return doubts()
-      }, POLL)
+      })
       .toEqual(expect.arrayContaining(['changed', 'deleted']))
     // These stand for writes that only one replica had received when the mirror died.
     const cut = ['node-1', 'node-2'].map((peer) => ['node-0', peer])
@@ -442,7 +440,7 @@ describe('while processes are killed', () => {
       const progress = async (): Promise<void> => {
         for (const mirror of mirrors) {
           const before = await mirror.metric('keys_total')
-          await expect.poll(() => mirror.metric('keys_total'), POLL).toBeGreaterThan(before)
+          await expect.poll(() => mirror.metric('keys_total')).toBeGreaterThan(before)
         }
       }
       await progress()
@@ -451,7 +449,7 @@ describe('while processes are killed', () => {
       await Promise.all([source.kill(node), target.kill(node)])
       // A page's cursor is stored before the next page is written, and a new key cannot be on the first page.
       for (const mode of MODES) await from.bucket(mode).set('new', 1)
-      for (const mode of MODES) await expect.poll(() => storedTexts(survivor, mode, 'new'), POLL).toContain('1')
+      for (const mode of MODES) await expect.poll(() => storedTexts(survivor, mode, 'new')).toContain('1')
       await Promise.all(mirrors.map((mirror) => mirror.kill()))
       mirrors = start()
       await progress()
@@ -460,12 +458,12 @@ describe('while processes are killed', () => {
       const names = (text: string): Set<string> => new Set(text.match(/quorate_mirror_\w+/g))
       for (const [at, mode] of MODES.entries()) {
         const mirror = mirrors[at]!
-        await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
+        await expect.poll(() => mirror.metric('lag_seconds')).toBe(0)
         await vi.waitFor(async () => {
           const wanted = await contents(from, mode)
           expect(await contents(to, mode)).toEqual(wanted)
           expect(Math.max(...Object.values(wanted).map(({ length }) => length)) > 1).toBe(mode === 'siblings')
-        }, POLL)
+        })
         expect(names(await mirror.metrics())).toEqual(
           names(readFileSync(`${import.meta.dirname}/../../../docs/operations/mirror.md`, 'utf8')),
         )
@@ -501,17 +499,17 @@ describe('while processes are killed', () => {
         consumer.isWaiting = !page.more
       }
     })
-    await vi.waitUntil(() => consumers.every(({ isWaiting }) => isWaiting), POLL)
+    await vi.waitUntil(() => consumers.every(({ isWaiting }) => isWaiting))
     const watching = consumers.map(async ({ db, states }) => {
       for await (const { value } of db.bucket('feed').watch('key-0')) states.push(value)
     })
-    await vi.waitUntil(() => consumers.every(({ states }) => states.length > 0), POLL)
+    await vi.waitUntil(() => consumers.every(({ states }) => states.length > 0))
     await source.kill(0)
     await bucket.set('key-0', 0)
     await bucket.delete('key-1')
     for (const { db, changes, states } of consumers) {
-      await expect.poll(() => new Set(changes), POLL).toEqual(new Set(['key-0=0', 'key-1=undefined']))
-      await expect.poll(() => states.at(-1), POLL).toBe(0)
+      await expect.poll(() => new Set(changes)).toEqual(new Set(['key-0=0', 'key-1=undefined']))
+      await expect.poll(() => states.at(-1)).toBe(0)
       await db.close()
     }
     await Promise.all([...consuming, ...watching])

@@ -7,21 +7,19 @@ import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { configure, keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
 
-const WITHIN = { timeout: 180_000 }
-
 let cluster: TestCluster
 let url: string
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 1, args: ['--partitions', '8'] })
   url = cluster.node(0).url
-}, WITHIN.timeout)
+})
 afterAll(() => cluster.stop())
 
 function cli(line: string, stdin: string = ''): Promise<Ran> {
   return runCli([...line.split(' '), '--url', url, '--quiet'], { stdin })
 }
 
-describe('moving data between modes', WITHIN, () => {
+describe('moving data between modes', () => {
   const PLAIN = ['siblings', 'lww', 'cache', 'atomic']
   const TYPES = { counter: '-41', set: '["a","é"]', map: '{"big":12345678901234567890,"x":[null]}' }
   const MODES = [...PLAIN, ...Object.keys(TYPES)]

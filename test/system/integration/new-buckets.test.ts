@@ -11,8 +11,6 @@ import { type Client, connect, type Method } from '../../../src/clients/client/i
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
-
 const directory = mkdtempSync(join(tmpdir(), 'quorate-new-buckets-'))
 const authFile = join(directory, 'auth.json')
 const resources = new AsyncDisposableStack()

@@ -32,7 +32,7 @@ for ttls in (["2h", "1h"], ["1h", "none"], ["none"]):
     put("brief", name, 9, get("brief", name)[1])
 `
 
-test('the Python of the guide prints what the page says', { timeout: 120_000 }, async ({ skip }) => {
+test('the Python of the guide prints what the page says', async ({ skip }) => {
   if (probe('python3', '--version') === null) skip('python3 is not installed')
   const args = ['--partitions', '8', '--new-buckets', 'refuse', ...SLOW_FAILURE_DETECTION]
   await using cluster = await startCluster({ nodes: 2, args })

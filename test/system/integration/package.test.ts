@@ -88,7 +88,7 @@ beforeAll(async () => {
   project = await newProject('tarball', tarball)
 }, TIMEOUT_MS)
 
-afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }), 120_000)
+afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
 
 async function newProject(name: string, ...packages: string[]): Promise<string> {
   const project = join(folder, name)
@@ -126,7 +126,6 @@ it('installs, and runs dev, put, get and bench', { timeout: TIMEOUT_MS }, async 
     await until(
       () => output,
       () => output.includes('Ctrl-C') || dev.exitCode !== null,
-      90_000,
     )
     expect(dev.exitCode, output).toBeNull()
     const [first, second] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 10}`]

@@ -14,7 +14,7 @@ import { configure } from './stored-values.ts'
 const WITHIN_MS = 240_000
 const ADDED = 300
 
-test('a second run finishes a prune that was killed', { timeout: WITHIN_MS }, async () => {
+test('a second run finishes a prune that was killed', async () => {
   await using cluster = await Cluster.prepare({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
   const { url, respPort } = cluster.node(0)
   await Promise.all(cluster.nodes.map((node) => cluster.startNodes([node], '--resp-port', String(node.respPort))))

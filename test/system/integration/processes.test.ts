@@ -8,11 +8,10 @@ import { expect, onTestFinished, test } from 'vitest'
 import { until } from '../../../scripts/harness/waiting.ts'
 import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
-import { put, scratchDirectory, StartedNode, WITHIN_MS } from '../../tools/cli/started-node.ts'
+import { put, scratchDirectory, StartedNode } from '../../tools/cli/started-node.ts'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { IS_RELEASE } from '../../suites.ts'
 
-const WITHIN = { timeout: 300_000 }
 /** Short heartbeats speed up membership changes, but make a member unreachable when it stalls for half a second. */
 const SMALL = { partitions: 16, 'heartbeat-ms': 100 }
 
@@ -26,7 +25,7 @@ async function read(url: string, path: string): Promise<{ status: number; text: 
 async function expectValue(url: string, path: string, text: string): Promise<void> {
   let answer = { status: 503, text: '' }
   const isAnswered = async (): Promise<boolean> => (answer = await read(url, path)).status !== 503
-  await until(() => `${path} is readable: ${answer.text}`, isAnswered, WITHIN_MS)
+  await until(() => `${path} is readable: ${answer.text}`, isAnswered)
   expect(answer).toEqual({ status: 200, text })
 }
 
@@ -35,7 +34,7 @@ async function store(url: string, key: string, text: string): Promise<void> {
   let status = 503
   const isAnswered = async (): Promise<boolean> =>
     (status = await put(url, key, text, { 'quorate-context': 'latest' })) !== 503
-  await until(`${key} is writable`, isAnswered, WITHIN_MS)
+  await until(`${key} is writable`, isAnswered)
   expect(status).toBeOneOf([201, 204])
 }
 
@@ -54,7 +53,7 @@ async function settled(url: string, names: string[]): Promise<ClusterStatus> {
     const views = cluster.members.map(({ clientUrl }) => clusterOf(clientUrl))
     return (await Promise.all(views)).every(isSettled)
   }
-  await until(`the members ${names.join()}`, () => allAgree().catch(() => false), WITHIN_MS)
+  await until(`the members ${names.join()}`, () => allAgree().catch(() => false))
   return clusterOf(url)
 }
 
@@ -71,7 +70,7 @@ const pidsOf = (node: StartedNode, name?: string): number[] =>
 /** An exited process has no executable, even if nothing has collected its status yet. */
 const isRunning = (pid: number): boolean => existsSync(`/proc/${pid}/exe`)
 
-test('two processes share the ports and the budgets, are restarted, and stop on one signal', WITHIN, async () => {
+test('two processes share the ports and the budgets, are restarted, and stop on one signal', async () => {
   const budgets = { 'memory-bytes-max': '1GiB', 'disk-bytes-max': '2GiB', 'hint-bytes-max': '8MiB', weight: 3 }
   // An increment cannot be repeated, so a member that stalls must stay reachable.
   const flags = { ...SMALL, ...budgets, 'heartbeat-ms': 1000, 'failure-timeout-ms': 6000 }
@@ -111,7 +110,7 @@ test('two processes share the ports and the budgets, are restarted, and stop on 
   const ofOneHost = warnings.filter((warning) => warning.includes('one host'))
   expect(ofOneHost).toEqual([expect.stringMatching(/16 of 16 partitions .* one host \(n\).* Add hosts/)])
   await expect
-    .poll(() => logOf(node), { timeout: WITHIN_MS })
+    .poll(() => logOf(node))
     .toContainEqual(expect.objectContaining({ node: 'n.p2', level: 'warn', msg: ofOneHost[0] }))
   const shown = await runCli(['cluster', '--url', url])
   expect(shown.stdout).toMatch(/^host\s+name.*\nn\s+n\s.*\nn\s+n\.p2\s/i)
@@ -120,7 +119,7 @@ test('two processes share the ports and the budgets, are restarted, and stop on 
 
   expect(await put(url, 'kept', 'value')).toBe(201)
   process.kill(pidsOf(node, 'n.p2')[0]!, 'SIGKILL')
-  await until('a restart', () => pidsOf(node, 'n.p2').length === 2, WITHIN_MS)
+  await until('a restart', () => pidsOf(node, 'n.p2').length === 2)
   // The restarting member takes no client until it serves.
   const isBack = (): boolean => logOf(node).filter((line) => line.node === 'n.p2' && line.msg === 'serving').length > 1
   while (!isBack()) expect(await read(url, '/v1/kv/b/kept?r=1')).toEqual({ status: 200, text: 'value' })
@@ -131,24 +130,24 @@ test('two processes share the ports and the budgets, are restarted, and stop on 
   expect(logOf(node).filter(({ msg }) => msg === 'stopped')).toHaveLength(2)
 })
 
-test('a first member without data rejoins, and killing the supervisor leaves no orphan', WITHIN, async () => {
+test('a first member without data rejoins, and killing the supervisor leaves no orphan', async () => {
   const node = new StartedNode({ ...SMALL, processes: 2, memory: true })
   const url = await node.ready()
   const { id } = await settled(url, ['n', 'n.p2'])
   await store(url, 'kept', 'value')
   process.kill(pidsOf(node, 'n')[0]!, 'SIGKILL')
-  await until('a restart', () => pidsOf(node, 'n').length === 2, WITHIN_MS)
+  await until('a restart', () => pidsOf(node, 'n').length === 2)
   const after = await settled(url, ['n', 'n.p2'])
   expect(after.id).toBe(id)
   await expectValue(after.members[0]!.clientUrl, '/v1/kv/b/kept', 'value')
 
   expect(pidsOf(node).filter(isRunning)).toHaveLength(2)
   node.child.kill('SIGKILL')
-  await until('the members have exited', () => !pidsOf(node).some(isRunning), WITHIN_MS)
+  await until('the members have exited', () => !pidsOf(node).some(isRunning))
 })
 
 if (IS_RELEASE)
-  test('a node goes from one process to three and back without losing a key', WITHIN, async () => {
+  test('a node goes from one process to three and back without losing a key', async () => {
     const flags = { ...SMALL, data: scratchDirectory() }
     const keys = Array.from({ length: 60 }, (_, index) => `/v1/kv/single/${index}`)
     const expectKeys = async (url: string): Promise<void> => {
@@ -175,7 +174,7 @@ if (IS_RELEASE)
     await settled(url, ['n', 'n.p2', 'n.p3'])
     expect(await runCli(['cluster', 'leave', '--wait', 'n.p2', 'n.p3', '--url', url])).toMatchObject({ status: 0 })
     // A member that closes the shared port resets the connections that it has not accepted yet.
-    await until('both members have exited', () => pidsOf(lowering).filter(isRunning).length === 1, WITHIN_MS)
+    await until('both members have exited', () => pidsOf(lowering).filter(isRunning).length === 1)
     await expectKeys(url)
     await lowering.terminate()
     expect(['p2', 'p3'].filter((name) => existsSync(join(flags.data, name)))).toEqual([])
@@ -187,7 +186,7 @@ if (IS_RELEASE)
   })
 
 if (IS_RELEASE)
-  test('without its zone and weight, a node keeps them, and a further process gets that zone', WITHIN, async () => {
+  test('without its zone and weight, a node keeps them, and a further process gets that zone', async () => {
     const flags = { ...SMALL, data: scratchDirectory() }
     const given = new StartedNode({ ...flags, processes: 1, zone: 'a', weight: 3 })
     await given.ready()
@@ -200,7 +199,7 @@ if (IS_RELEASE)
   })
 
 if (IS_RELEASE)
-  test('a node whose members have all left exits', WITHIN, async () => {
+  test('a node whose members have all left exits', async () => {
     const staying = await new StartedNode({ ...SMALL, name: 'a', memory: true }).ready()
     const { peerAddress } = (await clusterOf(staying)).members[0]!
     const node = new StartedNode({ ...SMALL, processes: 2, data: scratchDirectory(), join: peerAddress })
@@ -212,30 +211,26 @@ if (IS_RELEASE)
   })
 
 if (IS_RELEASE)
-  test(
-    'a first member whose files are lost rebuilds, and once it has left, the node starts with the other',
-    WITHIN,
-    async () => {
-      const flags = { ...SMALL, processes: 2, data: scratchDirectory() }
-      const before = new StartedNode(flags)
-      const { id } = await settled(await before.ready(), ['n', 'n.p2'])
-      await store(await before.ready(), 'kept', 'value')
-      await before.terminate()
-      for (const name of readdirSync(flags.data)) if (name !== 'p2') rmSync(join(flags.data, name))
-      const node = new StartedNode(flags)
-      const url = await node.ready()
-      expect((await settled(url, ['n', 'n.p2'])).id).toBe(id)
-      await expectValue(url, '/v1/kv/b/kept', 'value')
+  test('a first member whose files are lost rebuilds, and once it has left, the node starts with the other', async () => {
+    const flags = { ...SMALL, processes: 2, data: scratchDirectory() }
+    const before = new StartedNode(flags)
+    const { id } = await settled(await before.ready(), ['n', 'n.p2'])
+    await store(await before.ready(), 'kept', 'value')
+    await before.terminate()
+    for (const name of readdirSync(flags.data)) if (name !== 'p2') rmSync(join(flags.data, name))
+    const node = new StartedNode(flags)
+    const url = await node.ready()
+    expect((await settled(url, ['n', 'n.p2'])).id).toBe(id)
+    await expectValue(url, '/v1/kv/b/kept', 'value')
 
-      expect((await runCli(['cluster', 'leave', '--url', url])).stderr).toContain('one must stay')
-      expect(await runCli(['cluster', 'leave', 'n', '--url', url])).toMatchObject({ status: 0 })
-      await until('the first member has exited', () => !pidsOf(node, 'n').some(isRunning), WITHIN_MS)
-      await node.terminate()
-      await expectValue(await new StartedNode(flags).ready(), '/v1/kv/b/kept', 'value')
-    },
-  )
+    expect((await runCli(['cluster', 'leave', '--url', url])).stderr).toContain('one must stay')
+    expect(await runCli(['cluster', 'leave', 'n', '--url', url])).toMatchObject({ status: 0 })
+    await until('the first member has exited', () => !pidsOf(node, 'n').some(isRunning))
+    await node.terminate()
+    await expectValue(await new StartedNode(flags).ready(), '/v1/kv/b/kept', 'value')
+  })
 
-test('a node does not start if a member cannot, or its port is taken', WITHIN, async () => {
+test('a node does not start if a member cannot, or its port is taken', async () => {
   const missing = join(scratchDirectory(), 'tokens')
   const broken = new StartedNode({ processes: 2, memory: true, 'auth-file': missing, 'log-format': 'text' })
   expect(await broken.ended).toBe(1)
@@ -246,7 +241,7 @@ test('a node does not start if a member cannot, or its port is taken', WITHIN, a
   // Without a check, the kernel would let the members share this port with its holder.
   const holder = createServer().listen({ host: '127.0.0.1', port: 0, reusePort: true })
   onTestFinished(() => void holder.close())
-  await until('a port', () => holder.listening, WITHIN_MS)
+  await until('a port', () => holder.listening)
   const second = new StartedNode({ processes: 2, memory: true, port: (holder.address() as { port: number }).port })
   expect(await second.ended).toBe(1)
   expect(second.stderr).toContain('the port is in use already')

@@ -62,13 +62,13 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     network = new Namespaces(NAMES.length)
     for (const [index, name] of NAMES.entries()) machines.set(name, new Machine(folder, network, NAMES, index))
     for (const machine of machines.values()) await machine.boot()
-  }, WITHIN_MS)
+  })
 
   afterAll(async () => {
     for (const machine of machines.values()) await machine.kill()
     network.remove()
     rmSync(folder, { recursive: true, force: true, maxRetries: 20 })
-  }, WITHIN_MS)
+  })
 
   /** Runs the blocks under a heading, and returns what they printed. */
   async function follow(heading: string): Promise<string> {

@@ -3,15 +3,14 @@
 
 import { cpSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import type { NodeProcess } from '../../../scripts/harness/node-process.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { advisedRestoreFlags, Bystander } from './bystander.ts'
 import { keyUrl, send } from './stored-values.ts'
 
-vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 })
-const POLL = { timeout: 60_000, interval: 200 }
+const POLL = { interval: 200 }
 const args = ['--partitions', '8']
 const BUCKETS = { single: { n: 1 }, 'single-atomic': { n: 1, conflict: 'atomic' }, triple: { n: 3, w: 'all' } }
 const HEALTHY = { change: null, warnings: [saying('only one copy of each key (n=1)')] }

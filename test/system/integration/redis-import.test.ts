@@ -22,13 +22,12 @@ const VALUE_BYTES_MAX = 100_000
 const READER = 'ACL SETUSER reader on >s3cret ~* +@read +select'
 /** For imports whose keys no test looks at. */
 const SCRATCH = ['--bucket', 'redis-9']
-const PATIENTLY = { timeout: 60_000 }
 const binary = (text: string): Buffer => Buffer.from(text, 'latin1')
 
 let cluster: TestCluster
 
 async function clientAt(port: number, database = 0): Promise<RawClient> {
-  const client = await vi.waitFor(() => RawClient.connect(port), { timeout: 60_000 })
+  const client = await vi.waitFor(() => RawClient.connect(port))
   onTestFinished(() => void client.socket.destroy())
   if (database > 0) await client.send('SELECT', database)
   return client
@@ -134,10 +133,10 @@ async function inPipelines(client: RawClient, commands: Word[][]): Promise<Wire[
   return replies
 }
 
-describe.skipIf(probe('redis-server', '--version') === null)('with redis-server', { timeout: 300_000 }, () => {
+describe.skipIf(probe('redis-server', '--version') === null)('with redis-server', () => {
   beforeAll(async () => {
     cluster = await startRespCluster(1, ['--resp-databases', '1=mapped', '--value-bytes-max', String(VALUE_BYTES_MAX)])
-  }, 120_000)
+  })
   afterAll(() => cluster.stop())
 
   test('keeps values and expiry times, changes nothing in the source, and writes nothing twice', async () => {
@@ -313,12 +312,10 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
         600,
       ])
       await primary.client.send('SET', 'k', 'v')
-      await expect.poll(() => replica.client.send('GET', 'k'), PATIENTLY).toBe('$v')
+      await expect.poll(() => replica.client.send('GET', 'k')).toBe('$v')
       const cutLink = async (): Promise<void> => {
         await primary.stop()
-        await expect
-          .poll(() => replica.client.send('INFO', 'replication'), PATIENTLY)
-          .toContain('master_link_status:down')
+        await expect.poll(() => replica.client.send('INFO', 'replication')).toContain('master_link_status:down')
       }
       return { primary, replica, cutLink }
     }
@@ -367,10 +364,8 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
         await [one, two][at]?.client.pipeline(`CLUSTER ADDSLOTSRANGE ${range}`)
       await one.client.send('CLUSTER', 'MEET', '127.0.0.1', two.port, two.sparePort)
       for (const { client } of [one, two]) {
-        await expect
-          .poll(() => client.send('CLUSTER', 'NODES'), PATIENTLY)
-          .toMatch(/^(?:.* (?:myself,)?master .*\n){2}$/)
-        await expect.poll(() => client.send('CLUSTER', 'INFO'), PATIENTLY).toContain('cluster_state:ok')
+        await expect.poll(() => client.send('CLUSTER', 'NODES')).toMatch(/^(?:.* (?:myself,)?master .*\n){2}$/)
+        await expect.poll(() => client.send('CLUSTER', 'INFO')).toContain('cluster_state:ok')
       }
     }
 
@@ -443,7 +438,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
       })
       const [, proxyPort = ''] = host.split(':')
       await two.client.send('CONFIG', 'SET', 'cluster-announce-port', proxyPort)
-      await expect.poll(() => one.client.send('CLUSTER', 'NODES'), PATIENTLY).toContain(`${host}@`)
+      await expect.poll(() => one.client.send('CLUSTER', 'NODES')).toContain(`${host}@`)
       expect(await runImport(one.url, ...SCRATCH)).toEqual({
         status: 1,
         stdout: saying(/^0 of 0 .*slots of the cluster changed.*ran (MIGRATE|RESTORE-ASKING)/s),
@@ -455,7 +450,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
       const { client, url } = await start('--cluster-require-full-coverage', 'no')
       expect(await runImport(url, ...SCRATCH)).toMatchObject({ status: 1, stderr: saying('serves slots 0-16383') })
       await client.send('CLUSTER', 'ADDSLOTSRANGE', 1, 16000)
-      await expect.poll(() => client.send('SET', 'a', 1), PATIENTLY).toBe('+OK')
+      await expect.poll(() => client.send('SET', 'a', 1)).toBe('+OK')
       expect(await runImport(url, ...SCRATCH)).toMatchObject({
         status: 1,
         stdout: saying(/^1 of 1 .*no primary serves slots 0, 16001-16383/s),
@@ -579,7 +574,7 @@ describe.skipIf(probe('redis-server', '--version') === null)('with redis-server'
     const exited = once(child, 'exit')
     onTestFinished(() => (child.kill('SIGKILL'), exited.then(release)))
     const served = await clientAt(port)
-    await expect.poll(() => served.send('PING'), PATIENTLY).toBe('+PONG')
+    await expect.poll(() => served.send('PING')).toBe('+PONG')
     expect(await runImport(`redis://127.0.0.1:${port}`, ...SCRATCH)).toMatchObject({
       status: 0,
       stdout: saying('1 of 1'),

@@ -15,7 +15,7 @@ import { RawClient, type Wire } from '../../../scripts/harness/raw-redis-client.
 import { findPython, NO_REDIS_PY } from '../../../scripts/harness/redis-tools.ts'
 import { IS_RELEASE } from '../../suites.ts'
 
-const SOON = { timeout: 60_000, interval: 200 }
+const SOON = { interval: 200 }
 const FAULTS = IS_RELEASE ? (['SIGKILL', 'SIGTERM', 'a partition'] as const) : (['SIGKILL'] as const)
 const directory = mkdtempSync(join(tmpdir(), 'quorate-sentinel-'))
 const path = (name: string): string => join(directory, name)
@@ -39,7 +39,7 @@ beforeAll(async () => {
     ...SLOW_FAILURE_DETECTION,
   ]
   cluster = await startCluster({ nodes: 3, ca, token, args: (node) => [...redisFlags(node), ...flags] })
-}, 180_000)
+})
 
 afterAll(async () => {
   await cluster.stop()
@@ -70,7 +70,7 @@ async function untilAllServe(): Promise<void> {
   }
 }
 
-describe('the Sentinel port', { timeout: 300_000 }, () => {
+describe('the Sentinel port', () => {
   it('closes the connections of a node without a quorum, but only once a client has asked for the master', async () => {
     await expect.poll(() => ask(sentinelPort(0), 'SENTINEL sentinels any'), SOON).toHaveLength(3)
     using client = await logIn(dataPort(0))

@@ -9,9 +9,9 @@ import { connect } from '../../../src/clients/client/index.ts'
 
 const BUCKET = '../"größe"'
 const PATH = `/v1/kv/${encodeURIComponent(BUCKET)}/k`
-const EVENTUALLY = { timeout: 60_000, interval: 200 }
+const EVENTUALLY = { interval: 200 }
 
-test('a write that only an absent member held can be imported into the new bucket', { timeout: 180_000 }, async () => {
+test('a write that only an absent member held can be imported into the new bucket', async () => {
   const cluster = await Cluster.start({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
   onTestFinished(() => cluster.stop())
   const [first, second, absent] = [0, 1, 2].map((at) => cluster.node(at))

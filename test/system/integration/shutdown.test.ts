@@ -25,7 +25,6 @@ const SHORT_DRAIN = '--drain-ms=4000'
 /** A node that waits for this deadline fails the test. */
 const LONG_DRAIN = '--drain-ms=300000'
 const EXIT_WITHIN_MS = 20_000
-const TEST_WITHIN_MS = 90_000
 const ARGS = ['--value-bytes-max', String(LARGE_BYTES)]
 
 let cluster: Cluster | null = null
@@ -52,7 +51,7 @@ async function expectCleanExit(node: NodeProcess): Promise<void> {
   expect(await within(EXIT_WITHIN_MS, node.exited), node.logTail()).toEqual({ code: 0, signal: null })
 }
 
-test('no client keeps a node running past its drain deadline', { timeout: TEST_WITHIN_MS }, async () => {
+test('no client keeps a node running past its drain deadline', async () => {
   const node = await started(1, SHORT_DRAIN)
   for (const kind of [halfHead, halfBody, halfBodyOfFastify, halfChunked, trickling, notReading])
     await begin(node, kind)
@@ -60,7 +59,7 @@ test('no client keeps a node running past its drain deadline', { timeout: TEST_W
   await expectCleanExit(node)
 })
 
-test('connections with no request in progress do not delay shutdown', { timeout: TEST_WITHIN_MS }, async () => {
+test('connections with no request in progress do not delay shutdown', async () => {
   const node = await started(1, LONG_DRAIN)
   for (const kind of [silent, silent, idle, idle, asking, asking, asking]) await begin(node, kind)
   node.signal('SIGTERM')
@@ -72,7 +71,7 @@ test('connections with no request in progress do not delay shutdown', { timeout:
   }
 })
 
-test('requests in progress are finished and new requests are refused', { timeout: TEST_WITHIN_MS }, async () => {
+test('requests in progress are finished and new requests are refused', async () => {
   const node = await started(1, LONG_DRAIN)
   const bodies = [await begin(node, halfBody), await begin(node, halfBodyOfFastify)]
   const chunked = await begin(node, halfChunked)
@@ -85,7 +84,7 @@ test('requests in progress are finished and new requests are refused', { timeout
       ({ status }) => status === 503,
       () => false,
     )
-  await until('the node reports that it is not ready', isUnready, EXIT_WITHIN_MS)
+  await until('the node reports that it is not ready', isUnready)
   const late = await fetch(`${node.url}/v1/kv/drain/late`, { method: 'PUT', body: 'x' })
   expect([late.status, late.headers.get('connection'), late.headers.get('retry-after')]).toEqual([503, 'close', '1'])
   for (const { socket } of bodies) socket.write('y'.repeat(60))
@@ -102,23 +101,19 @@ test('requests in progress are finished and new requests are refused', { timeout
   expect(bodyOf(reader.text())).toHaveLength(LARGE_BYTES)
 })
 
-test(
-  'a write that waits for an unresponsive replica gets 503 before the node exits',
-  { timeout: TEST_WITHIN_MS },
-  async () => {
-    const node = await started(2, SHORT_DRAIN, ...SLOW_FAILURE_DETECTION)
-    const other = cluster!.node(1)
-    other.signal('SIGSTOP')
-    const answer = fetch(`${node.url}/v1/kv/drain/round`, {
-      method: 'PUT',
-      body: 'x',
-      headers: { 'quorate-w': 'all', 'quorate-timeout': '60000' },
-    })
-    const isWaiting = async (): Promise<boolean> => (await cluster!.metric(node, 'quorate_requests_in_flight')) > 0
-    await until('the write is in progress', isWaiting, EXIT_WITHIN_MS)
-    node.signal('SIGTERM')
-    const { status, headers } = await answer
-    expect([status, headers.get('connection')]).toEqual([503, 'close'])
-    await expectCleanExit(node)
-  },
-)
+test('a write that waits for an unresponsive replica gets 503 before the node exits', async () => {
+  const node = await started(2, SHORT_DRAIN, ...SLOW_FAILURE_DETECTION)
+  const other = cluster!.node(1)
+  other.signal('SIGSTOP')
+  const answer = fetch(`${node.url}/v1/kv/drain/round`, {
+    method: 'PUT',
+    body: 'x',
+    headers: { 'quorate-w': 'all', 'quorate-timeout': '60000' },
+  })
+  const isWaiting = async (): Promise<boolean> => (await cluster!.metric(node, 'quorate_requests_in_flight')) > 0
+  await until('the write is in progress', isWaiting)
+  node.signal('SIGTERM')
+  const { status, headers } = await answer
+  expect([status, headers.get('connection')]).toEqual([503, 'close'])
+  await expectCleanExit(node)
+})

@@ -9,8 +9,6 @@ import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 
-const TIMEOUT_MS = 180_000
-
 async function put(url: string, key: string, query = 'w=all&sloppy=false'): Promise<number> {
   const response = await fetch(`${url}/v1/kv/b/${key}?${query}`, { method: 'PUT', body: key })
   await response.arrayBuffer()
@@ -25,11 +23,13 @@ function isAlive(pid: number): boolean {
   }
 }
 
-describe('a cluster of three nodes', { timeout: TIMEOUT_MS }, () => {
+describe('a cluster of three nodes', () => {
   let cluster: TestCluster
   beforeAll(async () => {
-    cluster = await startCluster({ args: ({ index }) => ['--zone', `zone-${index}`, '--partitions', '16', ...SLOW_FAILURE_DETECTION] })
-  }, TIMEOUT_MS)
+    cluster = await startCluster({
+      args: ({ index }) => ['--zone', `zone-${index}`, '--partitions', '16', ...SLOW_FAILURE_DETECTION],
+    })
+  })
   afterAll(() => cluster.stop())
 
   it('serves through every node, with the given flags', async () => {
@@ -79,13 +79,13 @@ describe('a cluster of three nodes', { timeout: TIMEOUT_MS }, () => {
   })
 })
 
-it('reports a failed start with the output of the node', { timeout: TIMEOUT_MS }, async () => {
+it('reports a failed start with the output of the node', async () => {
   await expect(startCluster({ nodes: 1, args: ['--weight', 'heavy'] })).rejects.toThrow(/node-0 exited[^]*heavy/)
   await expect(startCluster({ nodes: 1, execPath: '/no/such/node' })).rejects.toThrow('ENOENT')
   await expect(startCluster({ nodes: 0 })).rejects.toThrow('nodes must be a whole number from 1 to 64')
 })
 
-it('ends its nodes when the process that started them is killed', { timeout: TIMEOUT_MS }, async () => {
+it('ends its nodes when the process that started them is killed', async () => {
   const script = `
     const { startCluster } = await import(${JSON.stringify(import.meta.resolve('../../../src/tools/testing/index.ts'))})
     const { urls, directory } = await startCluster({ nodes: 1 })
@@ -96,6 +96,6 @@ it('ends its nodes when the process that started them is killed', { timeout: TIM
   const answers = (): Promise<boolean> => fetch(`${url}/healthz`).then(Boolean, () => false)
   expect(await answers()).toBe(true)
   parent.kill('SIGKILL')
-  await until('the node has exited', async () => !(await answers()), 60_000)
+  await until('the node has exited', async () => !(await answers()))
   rmSync(directory, { recursive: true, force: true, maxRetries: 10 })
 })

@@ -16,7 +16,6 @@ const [, INSTALLED = '', SETUP = ''] = /^## Traces\n.*?^npm install (.*?)\n.*?^`
 const CALLER = '00f067aa0ba902b7'
 /** As long as a `tracestate` may be. */
 const STATE = `rojo=${'r'.repeat(250)},congo=${'c'.repeat(250)}`
-const SOON = { timeout: 20_000 }
 const folder = mkdtempSync(join(tmpdir(), 'quorate-spans-'))
 const file = join(folder, 'spans.jsonl')
 let cluster: TestCluster
@@ -29,7 +28,7 @@ beforeAll(async () => {
   symlinkSync(join(PROJECT, 'node_modules'), join(folder, 'node_modules'), 'junction')
   const env = { NODE_OPTIONS: `--import "${sdk}"`, SPANS_FILE: file }
   cluster = await startCluster({ nodes: 3, args: SLOW_FAILURE_DETECTION, env })
-}, 120_000)
+})
 
 afterAll(async () => {
   await cluster.stop()
@@ -71,7 +70,7 @@ test.each([
   expect(await send(method, `/v1/kv/carts/secret-key?${level}=all`, traceId)).toBeLessThan(300)
 
   const replicas = () => spansOf(traceId).filter((span) => span.name === replicaName)
-  await expect.poll(() => new Set(replicas().map((span) => span.attributes['quorate.node'])).size, SOON).toBe(2)
+  await expect.poll(() => new Set(replicas().map((span) => span.attributes['quorate.node'])).size).toBe(2)
   const operation = spansOf(traceId).find((span) => span.name === name)
   expect(operation).toMatchObject({
     parentId: CALLER,
@@ -85,7 +84,7 @@ test.each([
 
 test('a listing continues the trace too', async () => {
   expect(await send('GET', '/v1/kv/carts', 'e'.repeat(32))).toBe(200)
-  await expect.poll(() => spansOf('e'.repeat(32)), SOON).toMatchObject([{ name: 'quorate.list', parentId: CALLER }])
+  await expect.poll(() => spansOf('e'.repeat(32))).toMatchObject([{ name: 'quorate.list', parentId: CALLER }])
 })
 
 test('an unsampled request leaves no span, and one without a traceparent starts a trace', async () => {
@@ -93,7 +92,7 @@ test('an unsampled request leaves no span, and one without a traceparent starts 
   expect(await send('GET', '/v1/kv/roots/missing?r=all', null)).toBe(404)
 
   const root = () => spans().find((span) => span.attributes['quorate.bucket'] === 'roots')
-  await expect.poll(() => spansOf(root()?.traceId).length, SOON).toBeGreaterThanOrEqual(3)
+  await expect.poll(() => spansOf(root()?.traceId).length).toBeGreaterThanOrEqual(3)
   expect(root()).toMatchObject({ status: SpanStatusCode.UNSET, attributes: { 'quorate.outcome': 'not-found' } })
   expect(root()?.parentId).toBeUndefined()
   expect(spansOf('c'.repeat(32))).toEqual([])
@@ -102,7 +101,7 @@ test('an unsampled request leaves no span, and one without a traceparent starts 
 test('a traceparent of version 00 with more fields starts a new trace, without the tracestate', async () => {
   await send('GET', '/v1/kv/invalid/missing', 'f'.repeat(32), '01-more')
   const root = () => spans().find((span) => span.attributes['quorate.bucket'] === 'invalid')
-  await expect.poll(root, SOON).toBeDefined()
+  await expect.poll(root).toBeDefined()
   expect([root()?.parentId, root()?.state, spansOf('f'.repeat(32))]).toEqual([undefined, undefined, []])
 })
 
@@ -111,6 +110,6 @@ test('a missed quorum is an error', async () => {
   const traceId = 'd'.repeat(32)
   expect(await send('GET', '/v1/kv/carts/secret-key?r=all', traceId)).toBe(503)
   await expect
-    .poll(() => spansOf(traceId).find((span) => span.name === 'quorate.get'), SOON)
+    .poll(() => spansOf(traceId).find((span) => span.name === 'quorate.get'))
     .toMatchObject({ status: SpanStatusCode.ERROR, attributes: { 'error.type': 'quorum-not-met' } })
 })

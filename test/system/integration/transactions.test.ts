@@ -4,13 +4,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pack, unpack } from 'msgpackr'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { AuthError, type Bucket, type Client, connect, type Transaction } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-transactions-'))
 const authFile = join(directory, 'auth.json')

@@ -8,7 +8,7 @@ import { type Answer, kvPath, problemCode } from '../../../scripts/harness/http-
 import type { NodeProcess } from '../../../scripts/harness/node-process.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
-import { IS_RELEASE } from '../../suites.ts'
+import { IS_RELEASE, POLL_MS_MAX } from '../../suites.ts'
 
 interface Stats {
   storage: { fullReason: string; values: Record<'onDisk' | 'liveBytes' | 'repaired' | 'unreadable', number> }
@@ -42,7 +42,7 @@ function flip(node: NodeProcess, key: number): void {
     })
 }
 
-test('damaged and deleted value files are repaired from peers, and delete nothing', WITHIN, async () => {
+test('damaged and deleted value files are repaired from peers, and delete nothing', async () => {
   await using cluster = await Cluster.start({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
   const { call, stats, untilAll } = callsTo(cluster)
   const [a, b, c] = cluster.nodes
@@ -63,16 +63,12 @@ test('damaged and deleted value files are repaired from peers, and delete nothin
   await cluster.startNodes([b])
   await cluster.whole()
   for (const node of [a, b]) await readsAll(node)
-  await until(
-    'both have repaired',
-    async () => (await stats(a)).repaired === 1 && (await stats(b)).repaired === 40,
-    60_000,
-  )
+  await until('both have repaired', async () => (await stats(a)).repaired === 1 && (await stats(b)).repaired === 40)
 
   // A file that is deleted while it is open is rewritten too.
   for (const file of filesOf(c)) rmSync(file)
   const sizeOf = (node: NodeProcess): number => filesOf(node).reduce((sum, file) => sum + statSync(file).size, 0)
-  await until('the file is back', () => sizeOf(c) === 80_000, 60_000, 200)
+  await until('the file is back', () => sizeOf(c) === 80_000, POLL_MS_MAX, 200)
 
   // No copy of key 0 is left. A new replica still gets all keys, and the key can be written again.
   for (const node of cluster.nodes) flip(node, 0)
@@ -94,7 +90,6 @@ const { path, mounted } = smallFileSystem('96m')
 if (IS_RELEASE)
   test.skipIf(!mounted)(
     'a disk that values have filled serves reads, and recovers through deletes (needs mount)',
-    WITHIN,
     async () => {
       await using cluster = await Cluster.start({
         nodes: 1,
@@ -128,7 +123,6 @@ if (IS_RELEASE)
         await until(
           'a write is accepted',
           async () => (await call(node, 'PUT', stored + key, valueOf(key, SIZE))).status === 201,
-          60_000,
         )
       for (const key of range(stored))
         if (key % 4 > 0) expect((await call(node, 'GET', key)).body.equals(valueOf(key, SIZE))).toBe(true)

@@ -61,7 +61,6 @@ async function runExample(name: string, url: string): Promise<void> {
     await until(
       () => `${name} ends or listens: ${output}`,
       () => isServing() || npm.exitCode !== null,
-      120_000,
     )
     expect(npm.exitCode, `${name}: ${output}`).toBe(isServing() ? null : 0)
     const commands = output.match(/(?<=^ +)curl (?!.*LINK_IN_THE_RESPONSE).*$/gm) ?? []
@@ -90,7 +89,7 @@ describe('the examples in the manual', () => {
     expect(printed).toContain('dark')
   })
 
-  it('start three nodes by hand, as the help of start does', { timeout: 240_000 }, async () => {
+  it('start three nodes by hand, as the help of start does', async () => {
     const section = /^## Three nodes by hand[^]*?^## /m.exec(page('docs/operations/production.md'))?.[0] ?? ''
     const help = spawnSync(process.execPath, [MAIN, 'start', '--help'], { encoding: 'utf8' }).stdout
     const flagsIn = (text: string) =>
@@ -142,7 +141,7 @@ describe('the examples in the manual', () => {
       ['the capacity guide', page('docs/operations/capacity.md'), 1],
       ['the recipes', RECIPES, 25],
       ['the example of leases', page('examples/leases.md'), 10],
-    ] as const)('print what is shown in %s', { timeout: 240_000 }, async ([, markdown, stepsMin]) => {
+    ] as const)('print what is shown in %s', async ([, markdown, stepsMin]) => {
       expect(await play(markdown)).toBeGreaterThanOrEqual(stepsMin)
     })
 })

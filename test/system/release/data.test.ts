@@ -101,7 +101,7 @@ async function expectResolved(cluster: Cluster, { lockedKeys = [] }: Fixture): P
   }
 }
 
-describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (name, fixture, archive) => {
+describe.each(recordings)('%s, an hour later', (name, fixture, archive) => {
   /** CI leaves out the slowest cases for the cluster of an older release. */
   const hasSlowCases = IS_RELEASE || isLatest(name) || fixture.nodes === 1
   let cluster: Cluster

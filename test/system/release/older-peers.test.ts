@@ -37,7 +37,7 @@ class Nodes {
     for (const node of nodes) {
       const isLinked = async () =>
         (await cluster.members(node))?.members.filter(({ status }) => status !== 'unreachable').length === nodes.length
-      await until(`${node.name} reaches ${nodes.length} members`, isLinked, WITHIN_MS)
+      await until(`${node.name} reaches ${nodes.length} members`, isLinked)
     }
     for (const node of nodes) {
       const added = kvPath('samples', `key-${this.#paths.length}`)
@@ -61,7 +61,7 @@ async function refusedStart(node: NodeProcess, main: string, ...args: string[]):
   await node.terminate()
   node.main = main
   node.start(...args)
-  await until(`${node.name} exits or serves`, () => !node.running || node.reportedReady, WITHIN_MS)
+  await until(`${node.name} exits or serves`, () => !node.running || node.reportedReady)
   expect([node.reportedReady, node.exit?.code], node.logTail()).toEqual([false, 1])
   return node.logTail()
 }
@@ -130,5 +130,5 @@ describe.for(TOO_OLD)('a cluster of $version', { timeout: 5 * WITHIN_MS }, ({ co
 
 function untilLogged(node: NodeProcess, text: string): Promise<void> {
   const what = (): string => `${node.name} logs "${text}"; its log ends:\n${node.logTail()}`
-  return until(what, () => node.logTail(100).includes(text), WITHIN_MS)
+  return until(what, () => node.logTail(100).includes(text))
 }

@@ -15,7 +15,6 @@ import { IS_RELEASE } from '../../suites.ts'
 // Release 0.1.0 has no backups. CI takes the first that has them, and the latest.
 test.each(IS_RELEASE ? releases().slice(1) : [releaseOf('0.2.0'), releaseOf()])(
   'the backup of $version is restored in part and exactly',
-  { timeout: 180_000 },
   async ({ commit, featureLevel }) => {
     const file = join(recordingOf(commit), 'cluster.backup')
     const { recordedAtMs } = JSON.parse(readFileSync(file.replace(/backup$/, 'json'), 'utf8')) as Fixture

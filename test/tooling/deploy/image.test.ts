@@ -19,9 +19,9 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
   beforeAll(() => {
     image = new ImageTree()
     image.build()
-  }, 300_000)
+  })
 
-  afterAll(() => image.remove(), 60_000)
+  afterAll(() => image.remove())
 
   test('contains the runtime but no build tools, and is read-only except for the volume', () => {
     expect(image.run(['ls', '-A', '/app']).output.split('\n').sort().join(' ').trim()).toBe(
@@ -38,55 +38,43 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
     )
   })
 
-  test('does not start without tokens and a secret', { timeout: 60_000 }, () => {
+  test('does not start without tokens and a secret', () => {
     expect(image.run(image.entry)).toEqual({
       status: 2,
       output: expect.stringMatching(/QUORATE_AUTH_FILE[^]*QUORATE_SECRET_FILE.*QUORATE_INSECURE/) as unknown,
     })
   })
 
-  test(
-    'serves, passes its own health check, stores a value, restores it from a pipe, and shuts down cleanly',
-    { timeout: 120_000 },
-    async () => {
-      expect(image.run(image.healthCheck).status).toBe(1)
-      const [program = '', ...args] = image.command([
-        'env',
-        'QUORATE_INSECURE=true',
-        'QUORATE_EXPECT=1',
-        ...image.entry,
-      ])
-      const node = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
-      const exited = once(node, 'exit')
-      let output = ''
-      for (const stream of [node.stdout, node.stderr])
-        stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
-      try {
-        await until(
-          () => `healthy: ${output}`,
-          () => image.run(image.healthCheck).status === 0,
-          30_000,
-        )
-        await until(
-          () => `ready: ${output}`,
-          () => output.includes('ready '),
-          10_000,
-        )
-        expect(image.run(['quorate', 'put', 'b', 'k', 'a value']).status).toBe(0)
-        expect(image.run(['quorate', 'get', 'b', 'k']).output).toContain('a value')
-        const copy = 'quorate backup - | quorate restore - --json'
-        expect(image.run(['sh', '-c', copy])).toEqual({
-          status: 0,
-          output: expect.stringContaining('"stored":1') as unknown,
-        })
-        expect(image.run(['ls', '-A', '/data']).output).not.toContain('restore')
-        const page = "fetch('http://127.0.0.1:7480/console').then((r) => r.text()).then(console.log)"
-        expect(image.run(['node', '-e', page]).output).toContain('<div id="app">')
-        node.kill(image.stopSignal as NodeJS.Signals)
-        expect(await exited, output).toEqual([0, null])
-      } finally {
-        node.kill('SIGKILL')
-      }
-    },
-  )
+  test('serves, passes its own health check, stores a value, restores it from a pipe, and shuts down cleanly', async () => {
+    expect(image.run(image.healthCheck).status).toBe(1)
+    const [program = '', ...args] = image.command(['env', 'QUORATE_INSECURE=true', 'QUORATE_EXPECT=1', ...image.entry])
+    const node = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+    const exited = once(node, 'exit')
+    let output = ''
+    for (const stream of [node.stdout, node.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
+    try {
+      await until(
+        () => `healthy: ${output}`,
+        () => image.run(image.healthCheck).status === 0,
+      )
+      await until(
+        () => `ready: ${output}`,
+        () => output.includes('ready '),
+      )
+      expect(image.run(['quorate', 'put', 'b', 'k', 'a value']).status).toBe(0)
+      expect(image.run(['quorate', 'get', 'b', 'k']).output).toContain('a value')
+      const copy = 'quorate backup - | quorate restore - --json'
+      expect(image.run(['sh', '-c', copy])).toEqual({
+        status: 0,
+        output: expect.stringContaining('"stored":1') as unknown,
+      })
+      expect(image.run(['ls', '-A', '/data']).output).not.toContain('restore')
+      const page = "fetch('http://127.0.0.1:7480/console').then((r) => r.text()).then(console.log)"
+      expect(image.run(['node', '-e', page]).output).toContain('<div id="app">')
+      node.kill(image.stopSignal as NodeJS.Signals)
+      expect(await exited, output).toEqual([0, null])
+    } finally {
+      node.kill('SIGKILL')
+    }
+  })
 })

@@ -27,7 +27,6 @@ const STREAM_MODULE = 'usr/lib/nginx/modules/ngx_stream_module.so'
 const PREFIX = [join(ROOT, 'node_modules/.cache/nginx'), '/'].find((prefix) => existsSync(join(prefix, STREAM_MODULE)))
 const NO_NGINX = ' (skipped: nginx is not installed; Debian, Ubuntu: packages nginx and libnginx-mod-stream)'
 const TOKEN = 'secret'
-const WITHIN_MS = 120_000
 
 interface Proxy extends AsyncDisposable {
   readonly port: number
@@ -36,7 +35,7 @@ interface Proxy extends AsyncDisposable {
   logs(): string
 }
 
-describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS }, () => {
+describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, () => {
   let folder: string
   let ca: string
   let pair: KeyPair
@@ -65,7 +64,7 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     const args = ['-p', own, '-c', 'nginx.conf', '-g', 'daemon off;']
     const nginx: ChildProcess = spawn(join(PREFIX ?? '', 'usr/sbin/nginx'), args, { stdio: ['ignore', 2, 2] })
     const exited = once(nginx, 'exit')
-    await until('nginx listens', () => existsSync(join(own, 'nginx.pid')) || nginx.exitCode !== null, WITHIN_MS)
+    await until('nginx listens', () => existsSync(join(own, 'nginx.pid')) || nginx.exitCode !== null)
     expect(nginx.exitCode).toBeNull()
     const stop = async (): Promise<void> => {
       if (nginx.kill('SIGTERM')) await exited
@@ -115,7 +114,7 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     const args = ({ sparePort }: { sparePort: number }): string[] => [...flags, ...limits, `--resp-port=${sparePort}`]
     cluster = await startCluster({ memory: true, token: TOKEN, ca, args })
     proxy = await startProxy(cluster.nodes)
-  }, WITHIN_MS)
+  })
 
   afterAll(async () => {
     await proxy?.[Symbol.asyncDispose]()
@@ -149,7 +148,7 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
   })
 
   if (IS_RELEASE)
-    test('holds a long poll for 90 seconds', { timeout: 2 * WITHIN_MS }, async () => {
+    test('holds a long poll for 90 seconds', async () => {
       expect((await ask('GET', '/v1/kv/polls/k/watch?after=none&wait=90')).status).toBe(304)
     })
 
@@ -165,7 +164,7 @@ describe.skipIf(!PREFIX)(`nginx${PREFIX ? '' : NO_NGINX}`, { timeout: WITHIN_MS 
     let events = ''
     stream.on('data', (chunk: Buffer) => (events += chunk.toString()))
     const { headers } = await ask('PUT', '/v1/kv/live/k', 'news')
-    await until('the event arrives', () => events.includes(JSON.parse(headers.etag ?? '') as string), WITHIN_MS)
+    await until('the event arrives', () => events.includes(JSON.parse(headers.etag ?? '') as string))
     stream.destroy()
   })
 

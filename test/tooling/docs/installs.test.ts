@@ -34,26 +34,22 @@ test.runIf(IS_OFFICIAL_LINUX_BUILD)('the production guide installs every library
 test.for([
   [5, 'keyv5'],
   [6, 'keyv'],
-] as const)(
-  'with Keyv %i, the cache example goes on while the cluster is down',
-  { timeout: 60_000 },
-  async ([, keyv]) => {
-    const [, example = ''] = /^## Keyv and cache-manager\n.*?^```ts\n(.*?)^```/ms.exec(read('guides/adapters.md')) ?? []
-    const closedPort = await freeBasePort(1)
-    const program = example
-      .replace("from 'keyv'", `from '${keyv}'`)
-      .replace(':7480', `:${closedPort}`)
-      .replace(/^await createCache.*/m, 'console.log($&)')
-    const args = ['--conditions=quorate-source', '--input-type=module-typescript', '--eval']
-    const { status, stdout, stderr } = spawnSync(
-      process.execPath,
-      [...args, `const render = (page) => \`page \${page}\`\n${program}`],
-      { cwd: PROJECT, encoding: 'utf8' },
-    )
-    expect({ status, stdout }, stderr).toEqual({ status: 0, stdout: 'page about\n' })
-    expect(stderr).toContain('The cache failed')
-  },
-)
+] as const)('with Keyv %i, the cache example goes on while the cluster is down', async ([, keyv]) => {
+  const [, example = ''] = /^## Keyv and cache-manager\n.*?^```ts\n(.*?)^```/ms.exec(read('guides/adapters.md')) ?? []
+  const closedPort = await freeBasePort(1)
+  const program = example
+    .replace("from 'keyv'", `from '${keyv}'`)
+    .replace(':7480', `:${closedPort}`)
+    .replace(/^await createCache.*/m, 'console.log($&)')
+  const args = ['--conditions=quorate-source', '--input-type=module-typescript', '--eval']
+  const { status, stdout, stderr } = spawnSync(
+    process.execPath,
+    [...args, `const render = (page) => \`page \${page}\`\n${program}`],
+    { cwd: PROJECT, encoding: 'utf8' },
+  )
+  expect({ status, stdout }, stderr).toEqual({ status: 0, stdout: 'page about\n' })
+  expect(stderr).toContain('The cache failed')
+})
 
 test('installing a clone only builds it, so its scripts run on whichever Node is on the path', () => {
   const hooks = Object.entries(manifest.scripts).filter(([name]) => /^(pre|post)?(install|prepare)$/.test(name))

@@ -18,7 +18,6 @@ function explore(...args: string[]) {
 
 test.for(MEMBERSHIP_MUTANTS.slice(0, IS_RELEASE ? undefined : 1))(
   '$name breaks rule $rule',
-  { timeout: TIMEOUT_MS },
   ({ name, rule, search }, { skip }) => {
     skip(rule === 6 && !hasRelease, 'the latest release is not in git')
     const narrow = ['--rules', String(rule), '--walks', '0', '--disks', '0']
@@ -29,21 +28,17 @@ test.for(MEMBERSHIP_MUTANTS.slice(0, IS_RELEASE ? undefined : 1))(
 )
 
 if (IS_RELEASE)
-  test(
-    'a random walk finds a mutant beyond the exhaustive depth, and its steps can be replayed',
-    { timeout: TIMEOUT_MS },
-    () => {
-      const setup = ['--members', '4', '--w', 'one', '--rules', '1', '--steps', '1', '--commands', '24']
-      const mutant = ['--mutant', 'cutover-needs-no-handover']
-      const found = explore(...setup, ...mutant, '--walks', '2000')
-      expect(found.stdout).toMatch(/steps at random\n[^]*rule 1 is broken/)
-      const steps = [...found.stdout.matchAll(/^ +\d+\. (.+)$/gm)].flatMap(([, step]) => ['--first', step!])
-      expect(explore(...setup, ...mutant, '--walks', '0', ...steps).stdout).toContain('rule 1 is broken')
-    },
-  )
+  test('a random walk finds a mutant beyond the exhaustive depth, and its steps can be replayed', () => {
+    const setup = ['--members', '4', '--w', 'one', '--rules', '1', '--steps', '1', '--commands', '24']
+    const mutant = ['--mutant', 'cutover-needs-no-handover']
+    const found = explore(...setup, ...mutant, '--walks', '2000')
+    expect(found.stdout).toMatch(/steps at random\n[^]*rule 1 is broken/)
+    const steps = [...found.stdout.matchAll(/^ +\d+\. (.+)$/gm)].flatMap(([, step]) => ['--first', step!])
+    expect(explore(...setup, ...mutant, '--walks', '0', ...steps).stdout).toContain('rule 1 is broken')
+  })
 
 if (IS_RELEASE)
-  test.skipIf(!hasRelease)('the latest release derives the same ring from every table', { timeout: TIMEOUT_MS }, () => {
+  test.skipIf(!hasRelease)('the latest release derives the same ring from every table', () => {
     const { status, stdout } = explore(
       '--members',
       '3',

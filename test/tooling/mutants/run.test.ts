@@ -30,7 +30,7 @@ test.for([
   expect(verdicts).toMatchObject([{ isCaught: false, text: expect.stringContaining(why) as string }])
 })
 
-test('a mutant is caught by its named test', { timeout: 240_000 }, async () => {
+test('a mutant is caught by its named test', async () => {
   const { status, stdout } = await runScript('scripts/mutants/run.ts', 'bulk-fill-overwrites-writes')
   expect(stdout).toMatch(/bulk-fill-overwrites-writes .*: caught by ".+" in test\//)
   expect(status).toBe(0)

@@ -73,7 +73,7 @@ test('--wait prints once what a member lacks space for', async () => {
   expect([status, stderr.match(/d has no disk space/g)?.length]).toEqual([0, 1])
 })
 
-describe('--wait', { timeout: 60_000 }, () => {
+describe('--wait', () => {
   /** An answer to `GET /v1/transfers`. A name in brackets stands for a member that does not answer. */
   const view = (names: string, more: object = {}): Reply => {
     const nodes = names.split(' ').map((name) => ({

@@ -47,7 +47,7 @@ async function startedAndKilled(clone: string): Promise<string> {
   return readFileSync(logFile, 'utf8')
 }
 
-it('a node uses the compile cache of an earlier node that was killed', { timeout: 120_000 }, async () => {
+it('a node uses the compile cache of an earlier node that was killed', async () => {
   const clone = freshClone()
   expect(FOUND.test(await startedAndKilled(clone))).toBe(false)
   expect(FOUND.test(await startedAndKilled(clone))).toBe(true)
@@ -68,7 +68,7 @@ it.each([
   expect(existsSync(folder) ? statSync(folder).mode & 0o777 : null).toBe(mode)
 })
 
-it('a node starts even if the cache cannot be written', { timeout: 120_000 }, async () => {
+it('a node starts even if the cache cannot be written', async () => {
   const clone = freshClone()
   writeFileSync(join(clone, 'node_modules/.cache'), 'no folder')
   expect(FOUND.test(await startedAndKilled(clone))).toBe(false)

@@ -10,14 +10,13 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { withoutSettings } from '../../../src/tools/cli/processes/child-node.ts'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import { stubNode } from '../../clients/client/stub-node.ts'
-import { scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
+import { scratchDirectory, StartedNode } from './started-node.ts'
 
 const SOURCES = resolve(import.meta.dirname, '../../../src')
 const MAIN = join(SOURCES, 'main.ts')
 const LISTENING = 'Debugger listening'
 /** An ignored signal has no effect to wait for. Node opens its debugger within milliseconds. */
 const REACTION_MS = 1000
-const patiently = { timeout: 2 * WITHIN_MS }
 
 function runNode(args: readonly string[], nodeOptions = '') {
   const env = { ...withoutSettings(), NODE_OPTIONS: `--inspect-port=127.0.0.1:0 ${nodeOptions}` }
@@ -36,7 +35,6 @@ async function untilShown(run: { readonly output: string }, text: string): Promi
   await until(
     () => `the output has "${text}":\n${run.output}`,
     () => run.output.includes(text),
-    WITHIN_MS,
   )
 }
 
@@ -45,7 +43,7 @@ function familyOf(pid: number): number[] {
   return [pid, ...children.map(Number)]
 }
 
-test('a node goes on serving after SIGUSR1, without a debugger', patiently, async () => {
+test('a node goes on serving after SIGUSR1, without a debugger', async () => {
   const node = new StartedNode({ memory: true }, 'export NODE_OPTIONS=--inspect-port=127.0.0.1:0')
   const url = await node.ready()
   node.child.kill('SIGUSR1')
@@ -55,7 +53,7 @@ test('a node goes on serving after SIGUSR1, without a debugger', patiently, asyn
   expect(node.stderr).not.toContain(LISTENING)
 })
 
-test.runIf(process.platform === 'linux')('dev and its nodes ignore SIGUSR1', patiently, async () => {
+test.runIf(process.platform === 'linux')('dev and its nodes ignore SIGUSR1', async () => {
   const data = scratchDirectory()
   const dev = runNode([MAIN, 'dev', '--nodes', '1', '--data', data, '--base-port', String(await freeBasePort(1))])
   await untilShown(dev, 'http://')
@@ -69,10 +67,10 @@ test.runIf(process.platform === 'linux')('dev and its nodes ignore SIGUSR1', pat
   expect(dev.output + logs).not.toContain(LISTENING)
 })
 
-test('a command ignores SIGUSR1', patiently, async () => {
+test('a command ignores SIGUSR1', async () => {
   const node = await stubNode('hang')
   const get = runNode([MAIN, 'get', 'b', 'k', '--url', node.url, '--timeout', '60s'])
-  await expect.poll(() => node.received.length, { timeout: WITHIN_MS }).toBe(1)
+  await expect.poll(() => node.received.length).toBe(1)
   get.child.kill('SIGUSR1')
   await delay(REACTION_MS)
   expect([get.child.exitCode, get.child.signalCode]).toEqual([null, null])
@@ -83,7 +81,7 @@ test('a command ignores SIGUSR1', patiently, async () => {
 const REPORT = `import { url } from 'node:inspector'; process.on('exit', () => console.log('debugger at', url()))`
 const preloading = (code: string): string[] => ['--import', `data:text/javascript,${encodeURIComponent(code)}`]
 
-test('a command closes the debugger that a signal has opened while Node was starting', patiently, async () => {
+test('a command closes the debugger that a signal has opened while Node was starting', async () => {
   const early = `${REPORT}
     process.kill(process.pid, 'SIGUSR1')
     while (url() === undefined) await new Promise((resolve) => setTimeout(resolve, 10))`
@@ -95,13 +93,13 @@ test('a command closes the debugger that a signal has opened while Node was star
 test.for([
   ['its command line', ['--inspect'], ''],
   ['NODE_OPTIONS', [], '--inspect=127.0.0.1:0'],
-] as const)('--inspect in %s opens the debugger', patiently, async ([, flags, nodeOptions]) => {
+] as const)('--inspect in %s opens the debugger', async ([, flags, nodeOptions]) => {
   const version = runNode([...flags, ...preloading(REPORT), MAIN, 'version'], nodeOptions)
   await version.closed
   expect(version.output).toContain('debugger at ws://127.0.0.1')
 })
 
-test('the client and quorate/testing leave the signals of an application alone', patiently, async () => {
+test('the client and quorate/testing leave the signals of an application alone', async () => {
   const imports = ['clients/client', 'tools/testing'].map((part) => JSON.stringify(join(SOURCES, part, 'index.ts')))
   const code = `${imports.map((path) => `await import(${path})`).join('\n')}
     console.log('listeners', process.listenerCount('SIGUSR1'))`

@@ -18,7 +18,7 @@ import {
   type RunOptions,
   type Seen,
 } from './fake-node.ts'
-import { scratchDirectory, WITHIN_MS } from './started-node.ts'
+import { scratchDirectory } from './started-node.ts'
 
 async function importText(
   reply: (request: Seen) => Reply,
@@ -86,27 +86,22 @@ test('the summary of an import that stops early accounts for every item that it 
 test.each([
   ['SIGINT', 'stores', { items: 2, stored: 2, unfinished: 0 }],
   ['SIGTERM', 'is gone', { items: 2, stored: 0 }],
-] as const)(
-  'after %s, with a node that %s, it reports what it has stored and fails',
-  { timeout: WITHIN_MS },
-  async (signal, state, counts) => {
-    const node = await fakeCluster(() => (state === 'stores' ? created() : problem(503, 'quorum-not-met')))
-    onTestFinished(() => node.close())
-    const words = `import - --bucket b --json --retry-for 1h --url ${node.url}`.split(' ')
-    const child = spawn(process.execPath, [join(import.meta.dirname, '../../../src/main.ts'), ...words])
-    onTestFinished(() => void child.kill('SIGKILL'))
-    const ended = Promise.all([once(child, 'exit'), text(child.stdout), text(child.stderr)])
-    child.stdin.write('{"key":"a"}\n{"key":"b"}\n{"key":"cut')
-    const keysSent = (): number =>
-      new Set(node.seen.filter(({ method }) => method === 'PUT').map(({ url }) => url)).size
-    await expect.poll(keysSent, { timeout: WITHIN_MS }).toBe(2)
-    if (state === 'is gone') await node.close()
-    child.kill(signal)
-    const [, stdout, stderr] = await ended
-    expect([child.exitCode, stderr]).toEqual([1, expect.stringContaining('import interrupted')])
-    expect(JSON.parse(stdout)).toMatchObject({ complete: false, ...counts })
-  },
-)
+] as const)('after %s, with a node that %s, it reports what it has stored and fails', async (signal, state, counts) => {
+  const node = await fakeCluster(() => (state === 'stores' ? created() : problem(503, 'quorum-not-met')))
+  onTestFinished(() => node.close())
+  const words = `import - --bucket b --json --retry-for 1h --url ${node.url}`.split(' ')
+  const child = spawn(process.execPath, [join(import.meta.dirname, '../../../src/main.ts'), ...words])
+  onTestFinished(() => void child.kill('SIGKILL'))
+  const ended = Promise.all([once(child, 'exit'), text(child.stdout), text(child.stderr)])
+  child.stdin.write('{"key":"a"}\n{"key":"b"}\n{"key":"cut')
+  const keysSent = (): number => new Set(node.seen.filter(({ method }) => method === 'PUT').map(({ url }) => url)).size
+  await expect.poll(keysSent).toBe(2)
+  if (state === 'is gone') await node.close()
+  child.kill(signal)
+  const [, stdout, stderr] = await ended
+  expect([child.exitCode, stderr]).toEqual([1, expect.stringContaining('import interrupted')])
+  expect(JSON.parse(stdout)).toMatchObject({ complete: false, ...counts })
+})
 
 test('warnings that are not shown are counted', async () => {
   const { stderr } = await importText(created, `key,n\n${'key,n\n'.repeat(103)}a,b\n`)

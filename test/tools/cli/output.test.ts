@@ -3,15 +3,13 @@
 import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import { MAIN, WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
 import { seededBytes } from '../../helpers/seeded-bytes.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
 import { servedNode } from '../transfer/served-node.ts'
 import { type Ran, runCli, saying } from './fake-node.ts'
 import { scratchDirectory } from './started-node.ts'
-
-vi.setConfig({ testTimeout: 120_000 })
 
 /** More than a pipe holds, even after compression. */
 const VALUE = seededBytes(300_000).toString('hex')

@@ -31,8 +31,6 @@ import {
 } from './fake-node.ts'
 import { scratchDirectory } from './started-node.ts'
 
-vi.setConfig({ testTimeout: 180_000 })
-
 const MAIN = join(import.meta.dirname, '../../../src/main.ts')
 const PASSWORD = 'hunter2'
 const withLogin = (url: string, login = `me:${PASSWORD}`): string => url.replace('://', `://${login}@`)

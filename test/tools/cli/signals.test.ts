@@ -8,7 +8,7 @@ import { join, resolve } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { withoutSettings } from '../../../src/tools/cli/processes/child-node.ts'
 import { stubNode } from '../../clients/client/stub-node.ts'
-import { put, scratchDirectory, WITHIN_MS } from './started-node.ts'
+import { put, scratchDirectory } from './started-node.ts'
 
 const MAIN = resolve(import.meta.dirname, '../../../src/main.ts')
 const START = [MAIN, ...'start --memory --name n --port 0 --peer-port 0 --log-format json'.split(' ')]
@@ -17,8 +17,6 @@ const STOP_SIGNALS = [
   ['SIGTERM', 143],
   ['SIGINT', 130],
 ] as const
-const patiently = { timeout: 2 * WITHIN_MS }
-const soon = { timeout: WITHIN_MS }
 
 function killIfAlive(pid: number): void {
   if (existsSync(`/proc/${Math.abs(pid)}`)) process.kill(pid, 'SIGKILL')
@@ -38,12 +36,12 @@ function job(program: string, args: readonly string[]) {
 }
 
 async function ready(output: () => string): Promise<{ url: string; pid: number }> {
-  await expect.poll(output, soon).toMatch(READY)
+  await expect.poll(output).toMatch(READY)
   const [, url = '', pid] = READY.exec(output())!
   return { url, pid: Number(pid) }
 }
 
-describe.runIf(process.platform === 'linux')('SIGHUP', patiently, () => {
+describe.runIf(process.platform === 'linux')('SIGHUP', () => {
   test.for(['1', '2'])('a node with --processes %s goes on under nohup', async (processes) => {
     const node = job('nohup', [process.execPath, ...START, '--processes', processes])
     const { url } = await ready(() => node.output)
@@ -57,7 +55,7 @@ describe.runIf(process.platform === 'linux')('SIGHUP', patiently, () => {
   test.for(['watch b k --limit 1', 'get b k --timeout 60s'])('"%s" goes on under nohup', async (line) => {
     const node = await stubNode('hang')
     const command = job('nohup', [process.execPath, MAIN, ...line.split(' '), '--url', node.url])
-    await expect.poll(() => node.received.length, soon).toBeGreaterThan(0)
+    await expect.poll(() => node.received.length).toBeGreaterThan(0)
     process.kill(-command.pid, 'SIGHUP')
     process.kill(command.pid, 'SIGTERM')
     expect(await command.closed).toEqual(line.startsWith('watch') ? [143, null] : [null, 'SIGTERM'])
@@ -86,7 +84,7 @@ describe.runIf(process.platform === 'linux')('SIGHUP', patiently, () => {
 
   test('a node that prints to a terminal drains and exits with 0 when that closes', async () => {
     const { read } = await hangUp('2>log')
-    await expect.poll(() => read('status'), soon).not.toBe('')
+    await expect.poll(() => read('status')).not.toBe('')
     expect(read('status'), read('log')).toBe('0\n')
     expect(read('log')).toContain('SIGHUP')
   })
@@ -95,12 +93,12 @@ describe.runIf(process.platform === 'linux')('SIGHUP', patiently, () => {
     const { url, pid, read } = await hangUp('>log')
     expect(await put(url, 'k', 'v')).toBeLessThan(300)
     process.kill(pid, 'SIGTERM')
-    await expect.poll(() => read('status'), soon).not.toBe('')
+    await expect.poll(() => read('status')).not.toBe('')
     expect(read('status')).toBe('0\n')
   })
 })
 
-describe.runIf(spawnSync('unshare', ['--pid', '--fork', 'true']).status === 0)('as process 1', patiently, () => {
+describe.runIf(spawnSync('unshare', ['--pid', '--fork', 'true']).status === 0)('as process 1', () => {
   function container(args: readonly string[]) {
     const run = job('unshare', ['--pid', '--fork', '--kill-child', process.execPath, ...args])
     const stop = (signal: NodeJS.Signals): Promise<unknown[]> => {
@@ -113,7 +111,7 @@ describe.runIf(spawnSync('unshare', ['--pid', '--fork', 'true']).status === 0)('
   test.for(STOP_SIGNALS)('%s ends a command that waits for a node with %i', async ([signal, status]) => {
     const node = await stubNode('hang')
     const get = container([MAIN, 'get', 'b', 'k', '--url', node.url, '--timeout', '60s'])
-    await expect.poll(() => node.received.length, soon).toBe(1)
+    await expect.poll(() => node.received.length).toBe(1)
     expect(await get.stop(signal)).toEqual([status, null])
     expect(get.output).toBe('')
   })

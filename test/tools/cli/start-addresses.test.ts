@@ -13,9 +13,7 @@ import { choosePort, explainingListen, isLoopback, isWildcard } from '../../../s
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { IPV6_LOOPBACK } from '../../server/io/ipv6.ts'
 import { runCli } from './fake-node.ts'
-import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
-
-vi.setConfig({ testTimeout: 2 * WITHIN_MS })
+import { put, scratchDirectory, StartedNode } from './started-node.ts'
 
 test.skipIf(IPV6_LOOPBACK === undefined)('nodes form a cluster over IPv6, with or without brackets', async () => {
   const base = await freeBasePort(3)
@@ -31,7 +29,7 @@ test.skipIf(IPV6_LOOPBACK === undefined)('nodes form a cluster over IPv6, with o
   const urls = await Promise.all(nodes.map((node) => node.ready()))
   expect(urls).toEqual([0, 10, 20].map((offset) => `http://[::1]:${base + offset}`))
   // An attempt that misses its quorum may still create the key.
-  await vi.waitUntil(async () => (await put(urls[0] ?? '', 'k', 'v', { 'quorate-w': 'all' })) < 300, WITHIN_MS)
+  await vi.waitUntil(async () => (await put(urls[0] ?? '', 'k', 'v', { 'quorate-w': 'all' })) < 300)
   const cluster = await (await fetch(`${urls[2]}/v1/cluster`)).text()
   for (const offset of [0, 1, 10, 11, 20, 21]) expect(cluster).toContain(`"[::1]:${base + offset}"`)
   for (const node of nodes) expect(node.stderr).not.toContain('beyond loopback')
@@ -48,7 +46,7 @@ test('a doubtful setting is in the log, and is a finding at the other members to
       expect(findings.filter(({ code }) => code === 'doubtful-setting')).toMatchObject([
         { members: ['a'], message: expect.stringContaining('--advertise names 0.0.0.0') as unknown },
       ])
-    }, WITHIN_MS)
+    })
   }
   expect(first.stderr).toMatch(/--secret looks like the path[^]*--advertise names 0.0.0.0/)
 })

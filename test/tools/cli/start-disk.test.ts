@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join, resolve } from 'node:path'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { SYNCS, WRITES } from '../../../scripts/torture/injection.ts'
 import { PowerCutDisk, whyNoPowerCut } from '../../../scripts/torture/power-cut.ts'
 import { resolveConfig } from '../../../src/support/config/resolve.ts'
@@ -13,10 +13,9 @@ import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
 import { checkForRenamedHost } from '../../../src/tools/cli/startup/default-directory.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
 import { IS_RELEASE } from '../../suites.ts'
-import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
+import { put, scratchDirectory, StartedNode } from './started-node.ts'
 
-vi.setConfig({ testTimeout: 3 * WITHIN_MS })
-const soon = { timeout: WITHIN_MS, interval: 250 }
+const soon = { interval: 250 }
 const briefly = { 'quorate-timeout': '300' }
 const SOURCES = resolve(import.meta.dirname, '../../../src')
 const canTrace = spawnSync('strace', ['true']).status === 0

@@ -4,15 +4,14 @@ import { execFile, execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import { advisedRestoreFlags, Bystander } from '../../system/integration/bystander.ts'
-import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
+import { put, scratchDirectory, StartedNode } from './started-node.ts'
 
-vi.setConfig({ testTimeout: 3 * WITHIN_MS })
-const soon = { timeout: WITHIN_MS, interval: 100 }
+const soon = { interval: 100 }
 const MAIN = resolve(import.meta.dirname, '../../../src/main.ts')
 const small = smallFileSystem('8m')
 const STOPS_APPLICATIONS = /stop the applications.*empty directory.*before you start the applications/i

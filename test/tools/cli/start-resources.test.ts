@@ -4,13 +4,11 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
-import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
-
-vi.setConfig({ testTimeout: 2 * WITHIN_MS })
+import { put, scratchDirectory, StartedNode } from './started-node.ts'
 
 const STACK_FRAME = /\bat .*\.ts:\d+/
 const HAS_PRLIMIT = spawnSync('prlimit', ['--version']).status === 0
@@ -23,11 +21,7 @@ async function flood(port: number, count: number, turnedAway: number): Promise<S
       .resume(),
   )
   onTestFinished(() => sockets.forEach((socket) => socket.destroy()))
-  await until(
-    'connections are turned away',
-    () => sockets.filter(({ closed }) => closed).length >= turnedAway,
-    WITHIN_MS,
-  )
+  await until('connections are turned away', () => sockets.filter(({ closed }) => closed).length >= turnedAway)
   return sockets
 }
 
@@ -36,7 +30,7 @@ describe('file descriptors', () => {
     const [data, port] = [scratchDirectory(), await freeBasePort(1)]
     const node = new StartedNode({ data, port, 'peer-port': port + 1, 'segment-bytes-max': '64KiB' }, 'ulimit -n 256')
     const url = await node.ready()
-    await expect.poll(() => node.stderr, { timeout: WITHIN_MS }).toContain('the limit on open files lowers')
+    await expect.poll(() => node.stderr).toContain('the limit on open files lowers')
     // Open keep-alive connections before the flood, for the writes below to reuse.
     await Promise.all([put(url, 'first', 'x'), put(url, 'second', 'x')])
     await Promise.all([flood(port, 300, 100), flood(port + 1, 300, 200)])
@@ -79,10 +73,10 @@ test.skipIf(!HAS_PRLIMIT)('a file size limit counts as a full disk', async () =>
   execFileSync('prlimit', [`--pid=${node.child.pid}`, '--fsize=300000:unlimited'])
   expect(await put(url, 'large', 'x'.repeat(500_000), { 'quorate-timeout': '500' })).toBe(503)
   // The timeout can pass before the node has tried the disk.
-  await expect.poll(() => node.stderr, { timeout: WITHIN_MS }).toContain('the storage is full')
+  await expect.poll(() => node.stderr).toContain('the storage is full')
   expect(await put(url, 'refused', 'x')).toBe(507)
   execFileSync('prlimit', [`--pid=${node.child.pid}`, '--fsize=unlimited'])
-  await until('writes are accepted', async () => (await put(url, 'after', 'x')) < 300, WITHIN_MS)
+  await until('writes are accepted', async () => (await put(url, 'after', 'x')) < 300)
 })
 
 describe('output that cannot be written', () => {
@@ -111,7 +105,7 @@ describe('output that cannot be written', () => {
     const requests = 2000
     for (let i = 0; i < requests; i++) await (await fetch(`${url}/healthz`)).arrayBuffer()
     node.child.stderr.resume()
-    await until('the log has caught up', () => node.stderr.split('"msg":"request"').length > requests, WITHIN_MS)
+    await until('the log has caught up', () => node.stderr.split('"msg":"request"').length > requests)
   })
 })
 
@@ -134,7 +128,7 @@ describe.skipIf(!small.mounted)('a full disk (skipped where mount is not allowed
     const logged = (): number => readFileSync(log, 'utf8').split('"msg":"request"').length - 1
     expect(logged()).toBeLessThan(100)
     rmSync(ballast)
-    await until('the log has caught up', () => logged() === 100, WITHIN_MS)
+    await until('the log has caught up', () => logged() === 100)
     expect(await node.terminate()).toBe(0)
     const lines = readFileSync(log, 'utf8').trimEnd().split('\n')
     expect(lines.map((line): unknown => JSON.parse(line)).at(-1)).toMatchObject({ msg: 'stopped' })

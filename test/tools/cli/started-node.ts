@@ -11,8 +11,8 @@ import { onTestFinished } from 'vitest'
 import { freePorts } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { ChildNode, withoutSettings } from '../../../src/tools/cli/processes/child-node.ts'
+import { POLL_MS_MAX } from '../../suites.ts'
 
-export const WITHIN_MS = 60_000
 /** Nodes take these in turn, so a restarted node has other ports. No test runs more nodes at a time. */
 const PORTS = await freePorts(8)
 let started = 0
@@ -53,7 +53,7 @@ export class StartedNode {
   /** Resolves with the URL in the ready line. */
   ready(): Promise<string> {
     return this.#node
-      .readyWithin(WITHIN_MS)
+      .readyWithin(POLL_MS_MAX)
       .catch((error: Error) => Promise.reject(new Error(error.message + this.stderr)))
   }
 
@@ -67,7 +67,6 @@ export class StartedNode {
     await until(
       () => `the node serves; stderr:\n${this.stderr}`,
       () => !this.#node.running || isReady(),
-      WITHIN_MS,
     )
     if (!this.#node.running) throw new Error(`the node exited with ${this.child.exitCode}:\n${this.stderr}`)
   }

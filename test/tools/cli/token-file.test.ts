@@ -8,7 +8,7 @@ import { serve } from '../../clients/client/served-node.ts'
 import { fakeNode, problem, runCli, saying } from './fake-node.ts'
 import { scratchDirectory } from './started-node.ts'
 
-const POLL = { timeout: 20_000, interval: 10 }
+const POLL = { interval: 10 }
 
 function tokenFile(content: string | Buffer): string {
   const path = join(scratchDirectory(), 'token')

@@ -17,7 +17,7 @@ import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { loadSecurity } from '../../../src/tools/cli/startup/node-security.ts'
 import { recordingLogger } from '../../helpers/recording-logger.ts'
 import { fakeNode, problem, runCli, saying } from './fake-node.ts'
-import { scratchDirectory, WITHIN_MS } from './started-node.ts'
+import { scratchDirectory } from './started-node.ts'
 
 let directory: string
 let file: string
@@ -115,13 +115,13 @@ test('a node follows new and revoked tokens, and a swapped link', async () => {
   const { nameOf, logger } = await follow()
   const second = await create('second')
   await token('revoke', 'first')
-  await vi.waitUntil(() => nameOf(first) === null && nameOf(second) === 'second', WITHIN_MS)
+  await vi.waitUntil(() => nameOf(first) === null && nameOf(second) === 'second')
   const third = await create('third', join(directory, 'next.json'))
   symlinkSync('next.json', join(directory, 'link'))
   renameSync(join(directory, 'link'), file)
-  await vi.waitUntil(() => nameOf(second) === null && nameOf(third) === 'third', WITHIN_MS)
+  await vi.waitUntil(() => nameOf(second) === null && nameOf(third) === 'third')
   await token('revoke', 'third')
-  await vi.waitUntil(() => logger.text().includes('every client is refused'), WITHIN_MS)
+  await vi.waitUntil(() => logger.text().includes('every client is refused'))
   expect(nameOf(third)).toBeNull()
 })
 
@@ -139,14 +139,13 @@ test.each<[string, (good: string) => string | null, string]>([
   const damaged = damage(good)
   if (damaged === null) rmSync(file)
   else writeFileSync(file, damaged)
-  await vi.waitUntil(
-    () => logger.lines.some((line) => line['level'] === 'error' && String(line['problem']).includes(cause)),
-    WITHIN_MS,
+  await vi.waitUntil(() =>
+    logger.lines.some((line) => line['level'] === 'error' && String(line['problem']).includes(cause)),
   )
   expect([nameOf(secret), nameOf('other')]).toEqual(['app', null])
   await expect(follow()).rejects.toMatchObject({ code: 'config', message: saying(cause) })
   writeFileSync(file, good)
-  await vi.waitUntil(() => logger.lines.at(-1)?.['msg'] === 'loaded the auth file', WITHIN_MS)
+  await vi.waitUntil(() => logger.lines.at(-1)?.['msg'] === 'loaded the auth file')
 })
 
 test('client commands send the token of --token or QUORATE_TOKEN, and never print it', async () => {

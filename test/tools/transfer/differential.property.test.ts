@@ -63,7 +63,7 @@ async function succeed(url: string, ...words: string[]): Promise<void> {
   expect(status, stderr).toBe(0)
 }
 
-test.each(OPTIONS)('both kinds of backup restore alike with %s', { timeout: 300_000 }, async (options) => {
+test.each(OPTIONS)('both kinds of backup restore alike with %s', async (options) => {
   const property = fc.property(fc.tuple(history, history, history), fc.boolean(), async (histories, hasPrefix) => {
     await using nodes = new AsyncDisposableStack()
     const start = async () => (await servedNode((stop) => nodes.defer(stop))).url

@@ -135,7 +135,7 @@ beforeEach(async () => {
 })
 afterEach(() => node.close())
 
-describe('a differential backup', { timeout: 60_000 }, () => {
+describe('a differential backup', () => {
   test('stores only what differs', async () => {
     expect(JSON.parse((await backUp('--json')).stdout)).toMatchObject({ keys: 8, changed: 3, gone: 2 })
     expect(String(gunzipSync(readFileSync(path('diff'))))).not.toContain('"text":"a"')

@@ -71,27 +71,23 @@ const MODES: [string, string[], fc.Arbitrary<object>][] = [
 
 let buckets = 0
 
-test.for(MODES)(
-  'the export of a %s bucket has the same bytes as its keys %j',
-  { timeout: 180_000 },
-  async ([conflict, flags, value]) => {
-    const file = join(scratchDirectory(), 'keys.jsonl')
-    const property = fc.property(fc.array(value, { minLength: 130, maxLength: 200 }), async (values) => {
-      const bucket = `b${buckets++}`
-      await configure(url, bucket, { conflict })
-      writeFileSync(file, values.map((fields, i) => `${JSON.stringify({ key: `"é${i}`, ...fields })}\n`).join(''))
-      const imported = await runCli(['import', file, '--bucket', bucket, '--url', url])
-      expect(imported.status, imported.stderr).toBe(0)
-      const ran = await runCli(['export', file, '--bucket', bucket, '--url', url, '--json', ...flags])
-      expect(ran.status, ran.stderr).toBe(0)
-      const { lines, ...counts } = await readEachKey(bucket)
-      expect(readFileSync(file, 'utf8').split('\n')).toEqual(lines)
-      expect(JSON.parse(ran.stdout)).toMatchObject(counts)
-      expect(counts.keys).toBe(values.length)
-    })
-    await fc.assert(property, { numRuns: 2, endOnFailure: true })
-  },
-)
+test.for(MODES)('the export of a %s bucket has the same bytes as its keys %j', async ([conflict, flags, value]) => {
+  const file = join(scratchDirectory(), 'keys.jsonl')
+  const property = fc.property(fc.array(value, { minLength: 130, maxLength: 200 }), async (values) => {
+    const bucket = `b${buckets++}`
+    await configure(url, bucket, { conflict })
+    writeFileSync(file, values.map((fields, i) => `${JSON.stringify({ key: `"é${i}`, ...fields })}\n`).join(''))
+    const imported = await runCli(['import', file, '--bucket', bucket, '--url', url])
+    expect(imported.status, imported.stderr).toBe(0)
+    const ran = await runCli(['export', file, '--bucket', bucket, '--url', url, '--json', ...flags])
+    expect(ran.status, ran.stderr).toBe(0)
+    const { lines, ...counts } = await readEachKey(bucket)
+    expect(readFileSync(file, 'utf8').split('\n')).toEqual(lines)
+    expect(JSON.parse(ran.stdout)).toMatchObject(counts)
+    expect(counts.keys).toBe(values.length)
+  })
+  await fc.assert(property, { numRuns: 2, endOnFailure: true })
+})
 
 test.for([
   ['order=asc', 'bad-request'],

@@ -156,60 +156,53 @@ async function expectStates(file: string, states: Readonly<Record<string, State>
     expect(found.get(name), name).toEqual(new Map(linesOf(state).map((line) => [line.key, line])))
 }
 
-test.each(MODES)(
-  'a restore and its dry run agree with the model: %s',
-  { timeout: 180_000 },
-  async (mode, settings, contents) => {
-    const folder = scratchDirectory()
-    const file = join(folder, 'backup')
-    const check = join(folder, 'check')
-    let runs = 0
-    const property = fc.property(
-      cases(mode, contents),
-      async ({ stem, rows, hasPrefix, into, policy, concurrency }) => {
-        const saved = new Map<string, Value[]>()
-        const held = new Map<string, Value[]>()
-        const withStem = new Set<string>()
-        for (const row of rows) {
-          const bytes = Buffer.concat([Buffer.from(row.hasStem ? stem : ''), Buffer.from(row.rest)])
-          const key = nameOfKey(bytes)
-          if ((mode === 'redis' ? bytes : key).indexOf(stem) === 0) withStem.add(key)
-          if (['', '.', '..'].includes(key)) continue
-          if (row.saved.length > 0) saved.set(key, row.saved)
-          if (row.held.length > 0) held.set(key, row.held)
-        }
-        const source = `${mode}-${runs++}`
-        const other = `${source}-other`
-        const target = { itself: source, existing: other, missing: `${source}-new` }[into]
-        await configure(url, other, { ...settings, n: 2 })
-        await configure(url, source, settings)
-        writeBackup(file, { [source]: linesOf(held), [other]: linesOf(held) }, { settings })
-        await cli('restore', file, '--keep-settings')
-        const before: Record<string, State> = { [target]: new Map(), [source]: held, [other]: held }
-        const buckets = await send('GET', `${url}/v1/buckets`)
+test.each(MODES)('a restore and its dry run agree with the model: %s', async (mode, settings, contents) => {
+  const folder = scratchDirectory()
+  const file = join(folder, 'backup')
+  const check = join(folder, 'check')
+  let runs = 0
+  const property = fc.property(cases(mode, contents), async ({ stem, rows, hasPrefix, into, policy, concurrency }) => {
+    const saved = new Map<string, Value[]>()
+    const held = new Map<string, Value[]>()
+    const withStem = new Set<string>()
+    for (const row of rows) {
+      const bytes = Buffer.concat([Buffer.from(row.hasStem ? stem : ''), Buffer.from(row.rest)])
+      const key = nameOfKey(bytes)
+      if ((mode === 'redis' ? bytes : key).indexOf(stem) === 0) withStem.add(key)
+      if (['', '.', '..'].includes(key)) continue
+      if (row.saved.length > 0) saved.set(key, row.saved)
+      if (row.held.length > 0) held.set(key, row.held)
+    }
+    const source = `${mode}-${runs++}`
+    const other = `${source}-other`
+    const target = { itself: source, existing: other, missing: `${source}-new` }[into]
+    await configure(url, other, { ...settings, n: 2 })
+    await configure(url, source, settings)
+    writeBackup(file, { [source]: linesOf(held), [other]: linesOf(held) }, { settings })
+    await cli('restore', file, '--keep-settings')
+    const before: Record<string, State> = { [target]: new Map(), [source]: held, [other]: held }
+    const buckets = await send('GET', `${url}/v1/buckets`)
 
-        writeBackup(file, { [other]: linesOf(held), [source]: linesOf(saved) }, { settings })
-        const restore = ['restore', file, `--bucket=${source}`, `--concurrency=${concurrency}`, ...policy]
-        if (hasPrefix) restore.push(`--prefix=${stem}`)
-        if (target !== source) restore.push(`--into=${target}`)
-        const prefix = hasPrefix ? stem : ''
-        const coversRecords = isRecordKey(prefix) || (policy.includes('--prune') && RECORD_PREFIX.startsWith(prefix))
-        const isLater = (key: string) => isRecordKey(key) && !saved.get(key)?.some((one) => one.expiresAt !== PAST)
-        const leavesRecords = policy.length > 0 && !coversRecords && [...before[target]!.keys()].some(isLater)
-        if (settings['conflict'] === 'atomic' && leavesRecords) {
-          expect((await runCli([...restore, '--url', url])).stderr).toContain('that the backup lacks')
-          return await expectStates(check, before)
-        }
-        const { state, counts } = model(mode, saved, before[target]!, (key) => !hasPrefix || withStem.has(key), policy)
-        expect(await cli(...restore, '--dry-run')).toMatchObject(counts)
-        await expectStates(check, before)
-        expect(await send('GET', `${url}/v1/buckets`)).toBe(buckets)
-        expect(await cli(...restore)).toMatchObject(counts)
-        await expectStates(check, { ...before, [target]: state })
-        if (into !== 'missing') expect(await send('GET', `${url}/v1/buckets`)).toBe(buckets)
-        expect(await cli(...restore)).toMatchObject({ created: 0, replaced: 0, deleted: 0 })
-      },
-    )
-    await fc.assert(property, { numRuns: RUNS, endOnFailure: true })
-  },
-)
+    writeBackup(file, { [other]: linesOf(held), [source]: linesOf(saved) }, { settings })
+    const restore = ['restore', file, `--bucket=${source}`, `--concurrency=${concurrency}`, ...policy]
+    if (hasPrefix) restore.push(`--prefix=${stem}`)
+    if (target !== source) restore.push(`--into=${target}`)
+    const prefix = hasPrefix ? stem : ''
+    const coversRecords = isRecordKey(prefix) || (policy.includes('--prune') && RECORD_PREFIX.startsWith(prefix))
+    const isLater = (key: string) => isRecordKey(key) && !saved.get(key)?.some((one) => one.expiresAt !== PAST)
+    const leavesRecords = policy.length > 0 && !coversRecords && [...before[target]!.keys()].some(isLater)
+    if (settings['conflict'] === 'atomic' && leavesRecords) {
+      expect((await runCli([...restore, '--url', url])).stderr).toContain('that the backup lacks')
+      return await expectStates(check, before)
+    }
+    const { state, counts } = model(mode, saved, before[target]!, (key) => !hasPrefix || withStem.has(key), policy)
+    expect(await cli(...restore, '--dry-run')).toMatchObject(counts)
+    await expectStates(check, before)
+    expect(await send('GET', `${url}/v1/buckets`)).toBe(buckets)
+    expect(await cli(...restore)).toMatchObject(counts)
+    await expectStates(check, { ...before, [target]: state })
+    if (into !== 'missing') expect(await send('GET', `${url}/v1/buckets`)).toBe(buckets)
+    expect(await cli(...restore)).toMatchObject({ created: 0, replaced: 0, deleted: 0 })
+  })
+  await fc.assert(property, { numRuns: RUNS, endOnFailure: true })
+})

@@ -11,7 +11,6 @@ import { runCli } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 import { servedNode } from './served-node.ts'
 
-const WITHIN = { timeout: 120_000 }
 const MIB = 2 ** 20
 
 const NAMES = ['__proto__', '__proto_', 'constructor', 'prototype', 'tostring', 'snapshot', '0', "!#$%&'*+.^`|~"]
@@ -64,7 +63,7 @@ async function expectSameAsLive(url: string, keys: number): Promise<void> {
   expect(fromSnapshot).toEqual(await backUp(url, '--no-snapshot', keys))
 }
 
-test('any key, value and metadata come from the snapshot', WITHIN, async () => {
+test('any key, value and metadata come from the snapshot', async () => {
   const { url, node } = await servedNode()
   await node.putBucket('b', { conflict: 'atomic' })
   const samples = await fc.sample(records, { numRuns: 300 })
@@ -75,7 +74,7 @@ test('any key, value and metadata come from the snapshot', WITHIN, async () => {
   await expectSameAsLive(url, new Set(samples.map(({ key }) => key)).size)
 })
 
-test('values of the largest size come from the snapshot', WITHIN, async () => {
+test('values of the largest size come from the snapshot', async () => {
   const { url, node } = await servedNode(onTestFinished, 16 * MIB)
   await node.putBucket('b', { conflict: 'atomic' })
   await put(url, ['b', 'binary'], Buffer.alloc(16 * MIB, 0xff))

@@ -9,7 +9,7 @@ import { IS_RELEASE } from '../../../suites.ts'
 import { cli, type Probe, PROBES, Outcome, seed, SEEDED, type Site } from './probes.ts'
 import { STATES } from './states.ts'
 
-vi.setConfig({ testTimeout: 600_000, hookTimeout: 200_000 })
+vi.setConfig({ testTimeout: 600_000 })
 
 const OTHER_STATES = 'Other failures'
 

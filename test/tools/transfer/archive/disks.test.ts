@@ -126,7 +126,6 @@ async function cutAtCall(number: number, cut: () => void, work: () => Promise<un
 if (IS_RELEASE)
   test.for(['nothing', 'everything'])(
     'a power cut at any step, which keeps %s that was not synced, leaves only whole points',
-    { timeout: 300_000 },
     async (kept, { skip }) => {
       const folder = scratchDirectory()
       skip(whyNoPowerCut(folder) !== null, 'this machine cannot mount a file system')

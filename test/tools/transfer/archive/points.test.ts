@@ -19,8 +19,6 @@ import { type Line, readBackup } from '../backups.ts'
 import { archivedNode, DAY_MS, withClockAhead } from './archived-node.ts'
 import { type Contents, contentsOf } from './point-contents.ts'
 
-vi.setConfig({ testTimeout: 120_000 })
-
 const BUCKETS: Record<string, object> = {
   fed: { conflict: 'lww', changesSeconds: 3600 },
   'fed-siblings': { changesSeconds: 3600 },

@@ -10,8 +10,6 @@ import { agreeAfter, runCli, saying } from '../../cli/fake-node.ts'
 import { readBackup } from '../backups.ts'
 import { archivedNode } from './archived-node.ts'
 
-vi.setConfig({ testTimeout: 60_000 })
-
 /** Archives the cluster around `deploy`, and returns the words and the command that undo it. */
 async function around(node: Awaited<ReturnType<typeof archivedNode>>, deploy: () => Promise<unknown>) {
   const { endedAt } = await node.addPoint()
@@ -183,7 +181,7 @@ test('siblings come back, and a value that only expired does not', async () => {
   const { undo } = await around(node, async () => {
     await send('PUT', cart, 'bad', { 'quorate-context': 'latest' })
     await send('PUT', resolved, 'tea', { 'quorate-context': 'latest' })
-    await expect.poll(() => storedTexts(node.url, 'carts', 'brief'), { timeout: 10_000 }).toEqual([])
+    await expect.poll(() => storedTexts(node.url, 'carts', 'brief')).toEqual([])
   })
   expect(await undo('--bucket carts')).toMatchObject({ status: 0, restored: 2 })
   expect(await storedTexts(node.url, 'carts', 'bob')).toEqual(['tea', 'tea'])

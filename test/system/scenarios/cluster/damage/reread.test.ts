@@ -154,5 +154,4 @@ test.each(['unreadable', 'rereading'])(
       expect(await cluster.get(key), `change ${cutAt}`).toBe('old')
     }
   },
-  180_000,
 )

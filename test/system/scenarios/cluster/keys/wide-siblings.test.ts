@@ -12,7 +12,6 @@ import { IS_RELEASE } from '../../../../suites.ts'
 const SIBLING_BYTES_MAX = 1.75 * MIB
 const UNION_BYTES = REPLICAS_MAX * SIBLING_BYTES_MAX
 const NO_REPAIR = { readRepair: false, handoff: false, antiEntropy: false, readAllRate: 0 }
-const OPTIONS = { timeout: 300_000 }
 
 const bytesOn = ({ node }: Host): number => node?.components?.storage.memtable.totalBytes ?? 0
 
@@ -43,7 +42,7 @@ async function readAllAndResolve(scenario: Scenario): Promise<void> {
 }
 
 if (IS_RELEASE)
-  test('a read returns all siblings, read repair spreads them, and a write resolves them', OPTIONS, async () => {
+  test('a read returns all siblings, read repair spreads them, and a write resolves them', async () => {
     expect(UNION_BYTES).toBeGreaterThan(frameBounds(SIBLING_BYTES_MAX).frameBytesMax)
     const scenario = await diverge({ readRepair: true })
     expect((await scenario.get(scenario.r0, { r: 'all' })).type).toBe('found')
@@ -52,13 +51,13 @@ if (IS_RELEASE)
   })
 
 if (IS_RELEASE)
-  test('anti-entropy alone brings all siblings to every replica', OPTIONS, async () => {
+  test('anti-entropy alone brings all siblings to every replica', async () => {
     const scenario = await diverge({ antiEntropy: true })
     await scenario.until(() => scenario.cluster.hosts.every((host) => bytesOn(host) > UNION_BYTES), 30_000)
     expect(nodeOf(scenario.r0).status.repair().lastError).toBeNull()
   })
 
-test('hints beyond what a replica takes wait, and drain once a write resolves the siblings', OPTIONS, async () => {
+test('hints beyond what a replica takes wait, and drain once a write resolves the siblings', async () => {
   const siblingBytesMax = 40_000
   const scenario = await diverge({ handoff: true }, siblingBytesMax)
   await scenario.until(() => scenario.cluster.hosts.every((host) => bytesOn(host) > 4 * siblingBytesMax))

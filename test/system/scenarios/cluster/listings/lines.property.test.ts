@@ -67,28 +67,24 @@ const BUCKETS: Partial<BucketSettings>[] = [
 
 const CASES = BUCKETS.flatMap((bucket) => Object.keys(RETURNS).map((state) => [bucket, state] as const))
 
-test.for(CASES)(
-  'lines of %j are what reads return, with a %s replica',
-  { timeout: 180_000 },
-  async ([bucket, state]) => {
-    const property = fc.property(scene, async ({ seed, nodes, changes, limit, busyKey }) => {
-      const s = await withMissedChanges(bucket, { seed, nodes, changes })
-      const { time } = s.cluster
-      const keys = [...KEYS, 'new']
-      // These reads cannot repair the replica, because it is still away.
-      const before = await read(s, s.r0, keys)
-      await RETURNS[state]!(s)
-      if (bucket.conflict === 'atomic' && limit === 3) await hold(s, s.r0, 'k1', 'k2')
-      const writing = change(s.r2, busyKey)
-      const lines = await listed(s, state === 'dead' ? s.r0 : s.r1, { limit })
-      await time.runToCompletion(writing)
-      const after = await read(s, s.r0, keys)
-      for (const key of keys)
-        if (lines.get(key) !== null) expect([before.get(key), after.get(key)], key).toContain(lines.get(key))
-    })
-    await fc.assert(property, { numRuns: 3, endOnFailure: true })
-  },
-)
+test.for(CASES)('lines of %j are what reads return, with a %s replica', async ([bucket, state]) => {
+  const property = fc.property(scene, async ({ seed, nodes, changes, limit, busyKey }) => {
+    const s = await withMissedChanges(bucket, { seed, nodes, changes })
+    const { time } = s.cluster
+    const keys = [...KEYS, 'new']
+    // These reads cannot repair the replica, because it is still away.
+    const before = await read(s, s.r0, keys)
+    await RETURNS[state]!(s)
+    if (bucket.conflict === 'atomic' && limit === 3) await hold(s, s.r0, 'k1', 'k2')
+    const writing = change(s.r2, busyKey)
+    const lines = await listed(s, state === 'dead' ? s.r0 : s.r1, { limit })
+    await time.runToCompletion(writing)
+    const after = await read(s, s.r0, keys)
+    for (const key of keys)
+      if (lines.get(key) !== null) expect([before.get(key), after.get(key)], key).toContain(lines.get(key))
+  })
+  await fc.assert(property, { numRuns: 3, endOnFailure: true })
+})
 
 test.for(BUCKETS)('every key of %j has a line, also if the first replica is silent', async (bucket) => {
   const s = await begin(bucket, 5)
@@ -111,7 +107,7 @@ test('a value that expires during a listing is listed whole or not at all', asyn
   }
 })
 
-test('a value that is corrupt on the sender’s disk is left to a read', { timeout: 120_000 }, async () => {
+test('a value that is corrupt on the sender’s disk is left to a read', async () => {
   const property = fc.property(fc.nat(KEYS.length * PADDING.length - PADDING.length), async (from) => {
     const s = await begin({ values: 'disk' })
     const expected = await read(s, s.r1)

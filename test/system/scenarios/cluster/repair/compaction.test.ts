@@ -13,7 +13,6 @@ import { intercept, put, run, valuesOf } from '../transactions/transaction-helpe
 
 /** Only the compaction repairs and purges. */
 const NO_REPAIR = { antiEntropyIntervalMs: 3_600_000, purgeIntervalMs: 3_600_000, hintIntervalMs: 3_600_000 }
-const WITHIN = { timeout: 240_000 }
 const PADDING = '.'.repeat(100)
 
 const markersIn = (text: string): string[] => [...new Set(text.match(/<<[a-z\d]+>>/g))].sort()
@@ -117,7 +116,7 @@ class Model {
   }
 }
 
-test('the files hold exactly the live values, in every mode, after an outage and under writes', WITHIN, async () => {
+test('the files hold exactly the live values, in every mode, after an outage and under writes', async () => {
   const cases = fc.record({
     seed: fc.nat(),
     nodes: fc.constantFrom(1, 3, 4),

@@ -37,7 +37,7 @@ async function untilWarned({ cluster, r1 }: Scenario, expected: RegExp): Promise
 }
 
 if (IS_RELEASE)
-  describe('a replica with too small a disk', { timeout: 60_000 }, () => {
+  describe('a replica with too small a disk', () => {
     test.each([
       ['deletes', { conflict: 'lww', values: 'disk' }, 32],
       ['deletes', { conflict: 'siblings' }, 8],

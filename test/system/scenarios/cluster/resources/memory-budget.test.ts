@@ -58,7 +58,7 @@ async function expectValues(scenario: Scenario, through: Host, keys: readonly st
 }
 
 if (IS_RELEASE)
-  describe.each(['membership change', 'rebuild'] as const)('a %s that does not fit', { timeout: 60_000 }, (work) => {
+  describe.each(['membership change', 'rebuild'] as const)('a %s that does not fit', (work) => {
     test.each([IN_MEMORY, { conflict: 'atomic' }] as const)('waits, and ends after deletes in %j', async (bucket) => {
       const scenario = await begin(bucket)
       const { r1, cluster } = scenario
@@ -115,7 +115,7 @@ if (IS_RELEASE)
     })
   })
 
-describe('a replica with too little memory', { timeout: 60_000 }, () => {
+describe('a replica with too little memory', () => {
   /** `r0` is full, and the others hold many values that it lacks. */
   async function behind(keys: readonly string[] = KEYS, value = VALUE, partitions = 16): Promise<Scenario> {
     const scenario = await Scenario.begin({ nodes: 3, partitions, bucket: IN_MEMORY })
@@ -171,7 +171,7 @@ describe('a replica with too little memory', { timeout: 60_000 }, () => {
   })
 })
 
-test('an atomic key is read while its only new replica waits for memory', { timeout: 60_000 }, async () => {
+test('an atomic key is read while its only new replica waits for memory', async () => {
   const scenario = await begin({ conflict: 'atomic', n: 3 })
   await scenario.cluster.time.runToCompletion(nodeOf(scenario.r1).putBucket('single', { conflict: 'atomic', n: 1 }))
   const bucket = 'single'
