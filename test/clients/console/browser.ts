@@ -3,10 +3,8 @@
 import assert from 'node:assert/strict'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { findChromium, NO_CHROMIUM } from '../../../scripts/harness/chromium.ts'
+import { HANG_MS } from '../../../scripts/harness/waiting.ts'
 
-/** How long a page may take to show what a test waits for. It is generous, because the machine may be busy. */
-export const WAIT_MS = 60_000
-export const TEST_MS = 4 * WAIT_MS
 export const HAS_CHROMIUM = findChromium() !== null
 
 /** The title of a suite. If the suite is skipped, the title says why, and `npm test` prints it. */
@@ -22,7 +20,7 @@ export interface Tab extends AsyncDisposable {
 
 export async function openTab(browser: Browser, url: string, options: BrowserContextOptions = {}): Promise<Tab> {
   const context = await browser.newContext({ viewport: { width: 1360, height: 900 }, ...options })
-  context.setDefaultTimeout(WAIT_MS)
+  context.setDefaultTimeout(HANG_MS)
   const page = await context.newPage()
   const incidents: string[] = []
   page.on('pageerror', (error) => incidents.push(`error: ${error.message}`))

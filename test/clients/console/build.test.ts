@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 
-test('an edit gives the page a new file, and a build without one writes nothing', { timeout: 120_000 }, async () => {
+test('an edit gives the page a new file, and a build without one writes nothing', async () => {
   const copy = mkdtempSync(join(tmpdir(), 'quorate-pages-'))
   onTestFinished(() => rmSync(copy, { recursive: true, force: true }))
   for (const part of ['src', 'scripts/build', 'package.json', 'tsconfig.json'])

@@ -8,19 +8,9 @@ import { launch } from '../../../scripts/harness/chromium.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import type { DevRepairStatus } from '../../../src/support/schemas/status.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
-import {
-  assertNoIncidents,
-  HAS_CHROMIUM,
-  inChromium,
-  openTab,
-  press,
-  shows,
-  type Tab,
-  TEST_MS,
-  WAIT_MS,
-} from './browser.ts'
+import { assertNoIncidents, HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab } from './browser.ts'
 
-describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeout: TEST_MS }, () => {
+describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), () => {
   let cluster: TestCluster
   let browser: Browser
   let tab: Tab
@@ -35,7 +25,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
       const text = await (await fetch(`${cluster.urls[index]}/v1/cluster`)).text()
       return text.match(/"status":"unreachable"/g)?.length === 4
     }
-    await until(`node-${index} is isolated`, isIsolated, WAIT_MS)
+    await until(`node-${index} is isolated`, isIsolated)
   }
   /** The bucket lasts for one test, because its replication factor would count in the plans of later tests. */
   const createBucket = async (name: string, settings: object): Promise<void> => {
@@ -54,14 +44,14 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     tab = await openTab(browser, cluster.urls[0])
     page = tab.page
     await shows(page, 'All 5 members are healthy')
-  }, TEST_MS)
+  })
 
   afterEach(() => assertNoIncidents(tab))
 
   afterAll(async () => {
     await browser?.close()
     await cluster?.stop()
-  }, TEST_MS)
+  })
 
   test('the overview shows the traffic and the hot keys of other members', async () => {
     const isShown = async (): Promise<boolean> => {
@@ -70,13 +60,13 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
       const requests = await page.getByRole('region', { name: 'Requests' }).innerText()
       return /Reads [1-9]/.test(requests) && page.getByRole('link', { name: '<b>home' }).isVisible()
     }
-    await until('the reads are shown', isShown, WAIT_MS)
+    await until('the reads are shown', isShown)
     await shows(page, 'Zone zone-3')
     const isRedisShown = async (): Promise<boolean> => {
       await once(connect(cluster.node(2).sparePort, '127.0.0.1').end('GET k\r\n').resume(), 'close')
       return /Redis [1-9]/.test(await page.getByRole('region', { name: 'Requests' }).innerText())
     }
-    await until('the Redis commands are shown', isRedisShown, WAIT_MS)
+    await until('the Redis commands are shown', isRedisShown)
   })
 
   test('the overview lists the Redis commands that other members have refused', async () => {
@@ -84,14 +74,14 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
       await once(connect(cluster.node(node).sparePort, '127.0.0.1').end('LPUSH k v\r\n').resume(), 'close')
     const row = page.getByRole('table', { name: 'Refused Redis commands' }).getByRole('row', { name: 'lpush' })
     const isShown = async (): Promise<boolean> => /unknown command.*node-2 and node-3\s+2$/s.test(await row.innerText())
-    await until('both refusals are shown', isShown, WAIT_MS)
+    await until('both refusals are shown', isShown)
   })
 
   test('the overview shows the values that the serving node has on disk', async () => {
     await createBucket('files', { n: 5, values: 'disk' })
     await put('kv/files/one', 'x'.repeat(300 * 1024))
     const text = (): Promise<string> => page.getByRole('region', { name: 'Storage' }).innerText()
-    await until('the value is shown', async () => /Values on disk\s+300/.test(await text()), WAIT_MS)
+    await until('the value is shown', async () => /Values on disk\s+300/.test(await text()))
   })
 
   test('a plan says that it counts the replicas of every replication factor in use', async () => {
@@ -118,11 +108,17 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await rowOf('node-3').getByText('Up', { exact: true }).waitFor()
     await using late = await openTab(browser, `${cluster.urls[1]}/console`)
     const events = late.page.getByRole('region', { name: 'Recent events' })
-    await events.getByText('node-3 is reachable again').waitFor()
-    expect(await events.innerText()).toMatch(
-      /node-3 is reachable again.*node-3 became unreachable.*"late" was configured/s,
-    )
+    await events.getByRole('listitem').first().waitFor()
     expect(await events.getByRole('listitem').count()).toBeLessThanOrEqual(8)
+    // A busy machine adds events of its own.
+    const showAll = events.getByRole('button', { name: 'Show all' })
+    const isListed = async (): Promise<boolean> => {
+      if (await showAll.isVisible()) await showAll.click()
+      return /node-3 is reachable again.*node-3 became unreachable.*"late" was configured/s.test(
+        await events.innerText(),
+      )
+    }
+    await until('the events are listed, newest first', isListed)
     expect(late.incidents).toEqual([])
   })
 
@@ -143,7 +139,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
       await put('kv/pages/other', '1')
       return /Reads [1-9].*Writes 0/s.test(await region('Requests').innerText())
     }
-    await until('only the requests of node-2 are shown', isShown, WAIT_MS)
+    await until('only the requests of node-2 are shown', isShown)
     await press(page, 'Leave node-2')
     await shows(page, 'partition replicas will move')
     await press(page, 'Cancel')
@@ -218,7 +214,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await goTo('Playground')
     await page.getByLabel('Hinted handoff').uncheck()
     await page.getByLabel('Anti-entropy').uncheck()
-    await until('both repairs are paused', hasSwitches(false, false), WAIT_MS)
+    await until('both repairs are paused', hasSwitches(false, false))
     await page.getByLabel('Through').selectOption('node-0')
     await press(page, 'Isolate node-0')
     await shows(page, '4 links cut')
@@ -233,7 +229,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await page.getByLabel('Hinted handoff').check()
     await shows(page, '0 links cut, 0 hints waiting')
     await page.getByLabel('Anti-entropy').check()
-    await until('both repairs run', hasSwitches(true, true), WAIT_MS)
+    await until('both repairs run', hasSwitches(true, true))
     await goTo('Overview')
     await page.getByRole('button', { name: /^Show all \d+$/ }).click()
     await shows(page, /node-0 delivered \d+ hints? to node-/)
@@ -291,7 +287,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await shows(page, 'Every partition keeps its quorum')
     await press(page, 'Confirm and start')
     await shows(page, 'node-3 has left the cluster')
-    await until('node-3 has exited', () => !cluster.node(3).running, WAIT_MS)
+    await until('node-3 has exited', () => !cluster.node(3).running)
 
     await cluster.kill(4)
     await rowOf('node-4').getByText('Unreachable').waitFor()

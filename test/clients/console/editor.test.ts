@@ -5,20 +5,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../../scripts/harness/chromium.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { seededBytes } from '../../helpers/seeded-bytes.ts'
-import {
-  assertNoIncidents,
-  HAS_CHROMIUM,
-  inChromium,
-  loseAnswer,
-  openTab,
-  press,
-  shows,
-  type Tab,
-  TEST_MS,
-  WAIT_MS,
-} from './browser.ts'
+import { assertNoIncidents, HAS_CHROMIUM, inChromium, loseAnswer, openTab, press, shows, type Tab } from './browser.ts'
 
-describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: TEST_MS }, () => {
+describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), () => {
   let cluster: TestCluster
   let browser: Browser
   let tab: Tab
@@ -49,14 +38,14 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
     browser = await launch()
     tab = await openTab(browser, cluster.urls[0])
     page = tab.page
-  }, TEST_MS)
+  })
 
   afterEach(() => assertNoIncidents(tab))
 
   afterAll(async () => {
     await browser?.close()
     await cluster?.stop()
-  }, TEST_MS)
+  })
 
   test('metadata keeps its bytes, whether they are Latin-1 or UTF-8', async () => {
     const meta = { 'quorate-meta-latin': 'Zo\xeb', 'quorate-meta-utf': 'Zo\xc3\xab' }
@@ -201,7 +190,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
       await later.page.clock.fastForward('01:00:00')
       return later.page.getByText('This key has no value').isVisible()
     }
-    await expect.poll(hasExpired, { timeout: WAIT_MS, interval: 1000 }).toBe(true)
+    await expect.poll(hasExpired, { interval: 1000 }).toBe(true)
   })
 
   test('a listing starts at its first page again, and a deleted bucket loses its mode', async () => {
@@ -248,7 +237,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
     await press(skewed.page, 'Edit')
     await press(skewed.page, 'Save')
     await saved(skewed.page)
-    expect(Math.abs((await expires()) - before)).toBeLessThan(TEST_MS)
+    expect(await expires()).toBe(before)
   })
 
   test('a compressed value that is too large for a batch is described, and can be deleted', async () => {
@@ -285,7 +274,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
     await page.keyboard.press('Enter')
     await shows(page, 'already exists')
     const isOnTop = `(({ x, y, height }) => document.elementFromPoint(x + 20, y + height / 2)?.closest('[role=alert]') != null)(document.querySelector('dialog [role=alert]').getBoundingClientRect())`
-    await expect.poll(() => page.evaluate(isOnTop), { timeout: WAIT_MS }).toBe(true)
+    await expect.poll(() => page.evaluate(isOnTop)).toBe(true)
     await press(page, 'Cancel')
     await page.setViewportSize({ width: 1360, height: 900 })
   })
@@ -301,7 +290,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
       await press(docs.page, 'Execute')
       return (await textOf('lww', 'tried')) === 'good day'
     }
-    await expect.poll(isWritten, { timeout: WAIT_MS, interval: 500 }).toBe(true)
+    await expect.poll(isWritten, { interval: 500 }).toBe(true)
     expect(docs.incidents).toEqual([])
   })
 })

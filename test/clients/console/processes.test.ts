@@ -3,11 +3,21 @@
 import { expect, test } from 'vitest'
 import { launch } from '../../../scripts/harness/chromium.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
-import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
+import type { ClusterStatus, Overview } from '../../../src/support/schemas/status.ts'
 import { scratchDirectory, StartedNode } from '../../tools/cli/started-node.ts'
-import { HAS_CHROMIUM, inChromium, openTab, shows, TEST_MS, WAIT_MS } from './browser.ts'
+import { HAS_CHROMIUM, inChromium, openTab, shows } from './browser.ts'
 
-const OPTIONS = { skip: !HAS_CHROMIUM, timeout: TEST_MS }
+const OPTIONS = { skip: !HAS_CHROMIUM }
+
+interface Answer {
+  readonly status: number
+  readonly body: string
+}
+
+async function answerOf(url: string): Promise<Answer> {
+  const response = await fetch(url)
+  return { status: response.status, body: await response.text() }
+}
 
 test(inChromium('a host is shown with its members and warning, whichever member answers'), OPTIONS, async () => {
   const node = new StartedNode({ partitions: 16, processes: 2, data: scratchDirectory() })
@@ -24,20 +34,22 @@ test(inChromium('a host is shown with its members and warning, whichever member 
   const { members } = (await (await fetch(`${url}/v1/cluster`)).json()) as ClusterStatus
   const calls = new Map<string, number>()
   let failures = 0
+  /** While this is set, each member repeats its answers, so that the page can differ only by who has answered. */
+  let recorded: Map<string, Answer> | null = null
   await page.route('**/v1/*', async (route) => {
     const { pathname } = new URL(route.request().url())
     const count = calls.get(pathname) ?? 0
     calls.set(pathname, count + 1)
     if (pathname === '/v1/overview' && failures-- > 0) return route.abort()
-    const response = await fetch(members[count % 2]!.clientUrl + pathname)
-    return route.fulfill({ status: response.status, contentType: 'application/json', body: await response.text() })
+    const target = members[count % 2]!.clientUrl + pathname
+    return route.fulfill({ ...(recorded?.get(target) ?? (await answerOf(target))), contentType: 'application/json' })
   })
   const polls = (): number => calls.get('/v1/overview') ?? 0
   /** The distinct texts that the page shows during the next three polls. */
   const seen = async (read: () => Promise<unknown>): Promise<string[]> => {
     const texts = new Set<string>()
     const last = polls() + 3
-    await until('three polls', async () => texts.add(JSON.stringify(await read())) && polls() > last, WAIT_MS)
+    await until('three polls', async () => texts.add(JSON.stringify(await read())) && polls() > last)
     return [...texts]
   }
   const body = JSON.stringify({ w: 1 })
@@ -48,6 +60,20 @@ test(inChromium('a host is shown with its members and warning, whichever member 
   await region('Recent events').getByText('n started').waitFor()
   await region('Recent events').getByText('"carts" was configured').waitFor()
   await region('Recent events').getByText('several replicas on one host').waitFor()
+
+  // A busy machine makes members report late, which the page would rightly show.
+  const answers = new Map<string, Answer>()
+  for (const target of members.map(({ clientUrl }) => `${clientUrl}/v1/overview`))
+    await until(`${target} has all reports`, async () => {
+      const answer = await answerOf(target)
+      answers.set(target, answer)
+      const { reports, cluster } = JSON.parse(answer.body) as Overview
+      return reports.every(({ vitals }) => vitals) && cluster.members.every(({ slow }) => !slow)
+    })
+  recorded = answers
+  // The page overlooks a failed poll only for a few seconds of its own clock.
+  await page.clock.setFixedTime(Date.now())
+  await seen(async () => null)
 
   const frame = () => page.getByRole('banner').innerText()
   const overview = await seen(() =>
@@ -74,6 +100,7 @@ test(inChromium('a host is shown with its members and warning, whichever member 
   await region('Details').getByRole('link', { name: 'n', exact: true }).waitFor()
   await region('Storage').getByText('Values on disk', { exact: true }).waitFor()
   failures = Infinity
+  await page.clock.setFixedTime(Date.now() + 60_000)
   await shows(page, 'n, which serves this page, is unreachable')
   await page.unrouteAll({ behavior: 'wait' })
   expect(tab.incidents).toEqual([])

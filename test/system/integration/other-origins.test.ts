@@ -11,7 +11,7 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../../scripts/harness/chromium.ts'
 import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
-import { HAS_CHROMIUM, inChromium, openTab, TEST_MS } from '../../clients/console/browser.ts'
+import { HAS_CHROMIUM, inChromium, openTab } from '../../clients/console/browser.ts'
 
 const TOKEN = 'token-of-the-page'
 const AUTHORIZED = { authorization: `Bearer ${TOKEN}` }
@@ -44,7 +44,7 @@ async function useKey({ url, headers }: { url: string; headers: Record<string, s
   }
 }
 
-describe.skipIf(!HAS_CHROMIUM)(inChromium('pages of other origins'), { timeout: TEST_MS }, () => {
+describe.skipIf(!HAS_CHROMIUM)(inChromium('pages of other origins'), () => {
   let cluster: TestCluster
   let browser: Browser
   let port: number
@@ -68,7 +68,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('pages of other origins'), { timeout: 
     browser = stack.use(await launch())
     const started = stack.move()
     return () => started.disposeAsync()
-  }, TEST_MS)
+  })
 
   test('an allowed page writes with a token, reads the context and the receipt, and follows a watch', async () => {
     await using tab = await openTab(browser, `http://localhost:${port}`)
