@@ -4,7 +4,7 @@
 import { edit, type Edit, type Mutant } from './mutant.ts'
 
 const FENCE = 'dynamo/coordinator/at-most-once/fence.ts'
-const ATTEMPTS = 'clients/client/routing/attempts.ts'
+const ATTEMPTS = 'clients/client/retries/attempts.ts'
 
 function mutant(name: string, guarantee: string, ...edits: readonly Edit[]): Mutant {
   return { name, guarantee, needs: ({ retriesWrites }) => retriesWrites === true, edits }
@@ -22,7 +22,7 @@ export const RETRY_MUTANTS: readonly Mutant[] = [
   mutant(
     'retry-ignores-its-fence',
     'G16, G6, G4',
-    edit('clients/client/routing/fences.ts', 'lapsesAt: now + timeoutMs + SKEW_MS_MAX', 'lapsesAt: now'),
+    edit('clients/client/retries/fences.ts', 'lapsesAt: now + timeoutMs + SKEW_MS_MAX', 'lapsesAt: now'),
   ),
   mutant(
     'write-in-doubt-is-overtaken',

@@ -40,11 +40,11 @@ export interface Operation {
   idempotencyKey?: string | undefined
   /** If set, an idempotency key is generated in a bucket of any mode. */
   needsIdempotencyKey?: boolean | undefined
-  /** On a retry under an idempotency key: the time since the first attempt. See also `routing/write-guard.ts`. */
+  /** On a retry under an idempotency key: the time since the first attempt. See also `retries/write-guard.ts`. */
   retryAgeMs?: number | undefined
   /** On an attempt that may be hedged: the only generation of the bucket in which it may apply. */
   hedgeGeneration?: number | undefined
-  /** The text of the attempt's fence (`routing/fences.ts`). */
+  /** The text of the attempt's fence (`retries/fences.ts`). */
   fence?: string | undefined
   /** Whether the write can safely take effect twice, and so needs no idempotency key. */
   readonly isRepeatable?: boolean | undefined

@@ -2,7 +2,7 @@
 // and so through validation, admission control and the intake. Checkers reason about dots, so this file seals the
 // contexts and leases of requests and opens those of results, which gives a result the form of a coordinator's outcome.
 
-import { fenceText } from '../../clients/client/routing/fences.ts'
+import { fenceText } from '../../clients/client/retries/fences.ts'
 import type { Call, Method, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
 import { type Coordinator, coordinatorOf } from './coordinator-of.ts'
 import type { Failure, GetOutcome, PutOptions } from '../../dynamo/coordinator/operations.ts'

@@ -1,4 +1,4 @@
-// A client of one key, whose puts and deletes follow the decisions of the Node client (`client/routing/attempts.ts`).
+// A client of one key, whose puts and deletes follow the decisions of the Node client (`client/retries/attempts.ts`).
 // This file only stands in for that client's connections, timers and choice of an address.
 
 import { type Failure as Refusal, failureOf, NO_RESPONSE, type Operation } from '../../clients/client/operations.ts'
@@ -8,9 +8,9 @@ import {
   type Caller,
   type Rules,
   timeOfLateArrival,
-} from '../../clients/client/routing/attempts.ts'
-import { Fences, fenceText } from '../../clients/client/routing/fences.ts'
-import { type BucketFacts, type GuardDeps, learn, WriteGuard } from '../../clients/client/routing/write-guard.ts'
+} from '../../clients/client/retries/attempts.ts'
+import { Fences, fenceText } from '../../clients/client/retries/fences.ts'
+import { type BucketFacts, type GuardDeps, learn, WriteGuard } from '../../clients/client/retries/write-guard.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import type { Coordinator } from '../clients/coordinator-of.ts'
 import type { Deleted, Failure, Found, KeyOptions, NotFound, Stored } from '../../dynamo/coordinator/operations.ts'

@@ -3,7 +3,7 @@
 //
 // It runs after the other faults, because the promise covers only strict writes whose node returns with its disk.
 
-import { REPLICAS_MIN } from '../../clients/client/routing/write-guard.ts'
+import { REPLICAS_MIN } from '../../clients/client/retries/write-guard.ts'
 import type { SeededRandom } from '../machines/seeded-random.ts'
 import { wait } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'

@@ -14,7 +14,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Failure } from '../../clients/client/operations.ts'
-import type { Route } from '../../clients/client/routing/attempts.ts'
+import type { Route } from '../../clients/client/retries/attempts.ts'
 import { quote } from '../command/text.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { Bucket } from './buckets.ts'

@@ -14,7 +14,7 @@ import { QuorateError, UnavailableError } from '../../clients/client/errors/erro
 import { failureOfResponse, type HttpRequest } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
 import { OTHER_CLUSTER, PROBE_TIMEOUT_MS } from '../../clients/client/routing/probes.ts'
-import type { Route } from '../../clients/client/routing/attempts.ts'
+import type { Route } from '../../clients/client/retries/attempts.ts'
 import { backOff, withRetries } from '../../clients/client/routing/retry.ts'
 import { clock } from '../../clients/client/time.ts'
 import { Topology } from '../../clients/client/routing/topology.ts'

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { type Failure, failureOf, NO_RESPONSE, NOT_SENT } from '../../../src/clients/client/operations.ts'
-import { Attempts } from '../../../src/clients/client/routing/attempts.ts'
+import { Attempts } from '../../../src/clients/client/retries/attempts.ts'
 
 const TIMEOUT_MS = 3000
 const problem = (status: number, code: string, fields = {}): Failure => failureOf(status, { code, ...fields })

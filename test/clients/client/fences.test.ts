@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest'
 import { failureOf } from '../../../src/clients/client/operations.ts'
-import { FencedWrite, Fences, fenceText } from '../../../src/clients/client/routing/fences.ts'
-import { learn } from '../../../src/clients/client/routing/write-guard.ts'
+import { FencedWrite, Fences, fenceText } from '../../../src/clients/client/retries/fences.ts'
+import { learn } from '../../../src/clients/client/retries/write-guard.ts'
 import { FENCE_TEXT, parseFence } from '../../../src/core/at-most-once/fence.ts'
 
 const ID = '0123456789abcdef'

@@ -1,7 +1,7 @@
 // The client's numbered idempotency keys, as the nodes read them.
 
 import { expect, test } from 'vitest'
-import { usersKeyOf, WriteNumbers } from '../../../src/clients/client/session/write-numbers.ts'
+import { usersKeyOf, WriteNumbers } from '../../../src/clients/client/retries/write-numbers.ts'
 import { numberedKeyOf, writeNumberIn } from '../../../src/dynamo/coordinator/at-most-once/idempotency.ts'
 import { checkIdempotencyKey } from '../../../src/server/service/checks.ts'
 

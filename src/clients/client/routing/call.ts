@@ -49,7 +49,7 @@ export class Call {
   carrier: Call | null = null
   /** Interrupts what the call is waiting for when it stops. */
   onStop: ((error: QuorateError) => void) | null = null
-  /** The latest write of this call (`attempts.ts`), whose outcome is that of the call. */
+  /** The latest write of this call (`retries/attempts.ts`), whose outcome is that of the call. */
   write: { readonly isInDoubt: boolean; readonly outcome: Outcome } | null = null
   /** The address of the open attempt, for the call's error. */
   awaited: Endpoint | null = null

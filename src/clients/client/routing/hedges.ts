@@ -1,5 +1,5 @@
 // Lets a call that waits for a silent address (`support/silence.ts`) ask another one too. That applies to reads, and to the
-// writes that `write-guard.ts` describes.
+// writes that `retries/write-guard.ts` describes.
 //
 // An overloaded node can seem silent, and hedges would then add to the load. So they are limited to a share of all calls
 // (Dean and Barroso, "The Tail at Scale", 2013). A node that stays silent was not overloaded, and the limit starts anew.

@@ -1,6 +1,6 @@
-// Carries out the actions of `attempts.ts` with the client's connections and timers.
+// Carries out the actions of `retries/attempts.ts` with the client's connections and timers.
 
-import { type Action, Attempts, backoffMs, MARGIN_MS, type Rules, timeOfLateArrival } from './attempts.ts'
+import { type Action, Attempts, backoffMs, MARGIN_MS, type Rules, timeOfLateArrival } from '../retries/attempts.ts'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import { type Failure, isFaultOfAddress, NO_RESPONSE, NOT_SENT } from '../operations.ts'

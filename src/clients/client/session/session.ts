@@ -3,7 +3,7 @@
 
 import { inClientTerms } from './advice.ts'
 import { beforeWrite, invalid, timeoutMsOf } from '../arguments.ts'
-import type { Step } from '../routing/attempts.ts'
+import type { Step } from '../retries/attempts.ts'
 import { Call, type CallSpec } from '../routing/call.ts'
 import { ContendedKeys } from '../routing/contended-keys.ts'
 import { ContextMemory } from './context-memory.ts'
@@ -21,8 +21,8 @@ import { clock } from '../time.ts'
 import { Topology } from '../routing/topology.ts'
 import type { ClientOptions, Receipt, WaitOptions } from '../api/types.ts'
 import { Warnings } from '../warnings.ts'
-import { followsMode, type GuardDeps, LEASE_PATIENCE_MS, learn, WriteGuard } from '../routing/write-guard.ts'
-import { WriteNumbers } from './write-numbers.ts'
+import { followsMode, type GuardDeps, LEASE_PATIENCE_MS, learn, WriteGuard } from '../retries/write-guard.ts'
+import { WriteNumbers } from '../retries/write-numbers.ts'
 
 const TIMEOUT_MS_DEFAULT = 10_000
 const CONTEXT_BYTES_DEFAULT = 16 << 20

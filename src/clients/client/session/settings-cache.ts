@@ -1,6 +1,6 @@
 // Caches the bucket settings that decide how the client routes and writes. Without them a call goes to any node and
 // writes with `latest`, which is right in every bucket; only the retry of a write must wait for them (see
-// `routing/write-guard.ts`).
+// `retries/write-guard.ts`).
 //
 // A deleted bucket shows the default settings, and its first write would make them permanent. So the cache keeps the last mode other
 // than the default, and writes expect that mode until a node reports that the bucket was created with another.
@@ -11,7 +11,7 @@ import { bucketPath, type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import type { Failure, Fields, Mode } from '../operations.ts'
 import { clock } from '../time.ts'
 import type { Topology } from '../routing/topology.ts'
-import type { BucketFacts } from '../routing/write-guard.ts'
+import type { BucketFacts } from '../retries/write-guard.ts'
 
 const BUCKETS_MAX = 4096
 const FRESH_MS = 30_000

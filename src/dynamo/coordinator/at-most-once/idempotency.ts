@@ -30,7 +30,7 @@ export function idempotencyTokenOf(
 const NUMBERED_KEY = /^(~quorate\.([0-9a-f]{16})\.([0-9a-z]{1,9})\.([0-9a-z]{1,9})\.)([0-9a-z]{1,7})$/
 
 /**
- * The number in an idempotency key that `quorate/client` has made (`client/session/write-numbers.ts`), or undefined for
+ * The number in an idempotency key that `quorate/client` has made (`client/retries/write-numbers.ts`), or undefined for
  * any other key. The checksum keeps a user's own key from being taken for one.
  */
 export function writeNumberIn(idempotencyKey: string): WriteNumber | undefined {

@@ -4,7 +4,7 @@
 // An attempt at a silent address may be *abandoned*, so that another address can be asked. A read then takes whichever
 // answer comes first. A write abandons only an attempt that cannot undo its retry (`write-guard.ts`), and awaits the retry.
 //
-// There are no timers or I/O here. Each `on…` method takes an event and returns the next action, which `retry.ts` carries
+// There are no timers or I/O here. Each `on…` method takes an event and returns the next action, which `routing/retry.ts` carries
 // out for the Node client, and `simulator/retries/client.ts` for a simulated one. `now` is monotonic time.
 //
 // Invariants: `outcome` is `not-applied` only if no attempt can have been applied. A write that fails in doubt ends only
@@ -105,7 +105,7 @@ export interface Route {
   readonly key: string
   /** The bucket's replication factor, if it is known. */
   readonly n: number | undefined
-  /** Whether any primary replica serves the operation equally well, so that it may join other calls (`affinity.ts`). */
+  /** Whether any primary replica serves the operation equally well, so that it may join other calls (`routing/affinity.ts`). */
   readonly joins?: boolean
   /** Whether the operation stays with a primary replica that is silent, until that is found slow or dead. */
   readonly stays?: boolean
@@ -125,7 +125,7 @@ export interface Rules {
   readonly stepAfter?: ((failure: Failure, now: number) => Step | undefined) | undefined
 }
 
-/** The call that makes the request, as in `call.ts`. */
+/** The call that makes the request, as in `routing/call.ts`. */
 export interface Caller {
   readonly timeoutMs: number
   readonly deadline: number

@@ -83,7 +83,7 @@ export class Fences {
   }
 
   /**
-   * The fence for a request that leaves now, and may need `delayMs` for the network and the node's queue (`backlog.ts`).
+   * The fence for a request that leaves now, and may need `delayMs` for the network and the node's queue (`routing/backlog.ts`).
    * It ends within the request's timeout, and within half of the call's, because a retry waits for it and then needs time.
    */
   place(now: number, delayMs: number, timeoutMs: number, callTimeoutMs: number): PlacedFence {
