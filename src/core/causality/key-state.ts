@@ -16,6 +16,7 @@ import type { TokenTombstone } from '../at-most-once/tokens.ts'
 import { decodeTokenTombstones, encodeTokenTombstones } from '../at-most-once/token-tombstone-bytes.ts'
 import { compareDots, type Actor, sameDot } from './dot.ts'
 import { DotSet } from './dot-set.ts'
+import { isJoinOfSuperseded } from './joins.ts'
 import { MERGE_POLICIES, type MergePolicy } from './merge-policy.ts'
 import { NO_FILE, refOf } from './value-ref.ts'
 import { decodeVersion, encodeVersion } from './version-encoding.ts'
@@ -48,7 +49,8 @@ export interface MergeResult {
 
 /**
  * The merge rule: a version survives if both sides hold it or the other side has not seen it.
- * - `siblings`: duplicate attempts that a token tombstone makes obsolete are removed too.
+ * - `siblings`: duplicate attempts that a token tombstone makes obsolete are removed too, and so is a join whose
+ *   siblings the other side has superseded (`joins.ts`).
  * - `lww`: if both sides hold a version, the greatest (timestamp, dot) survives. This never contradicts causality,
  *   because a new timestamp is later than any in the write's context.
  */
@@ -65,13 +67,13 @@ export function mergeVersions(
   const survivors: Version[] = []
   const superseded: Version[] = []
   for (const version of mine) {
-    if (!theirsKnow.has(version.dot) || holds(theirs, version.dot)) survivors.push(version)
-    else superseded.push(version)
+    if (hasSuperseded(theirs, theirsKnow, version)) superseded.push(version)
+    else survivors.push(version)
   }
   for (const version of theirs) {
     if (holds(mine, version.dot)) continue
-    if (!mineKnows.has(version.dot)) survivors.push(version)
-    else superseded.push(version)
+    if (hasSuperseded(mine, mineKnows, version)) superseded.push(version)
+    else survivors.push(version)
   }
   if (survivors.length > 1) survivors.sort((a, b) => compareDots(a.dot, b.dot))
   const dead = uniteTokenTombstones(
@@ -82,6 +84,11 @@ export function mergeVersions(
   if (obsolete.length === 0) return { versions: survivors, tokenTombstones: dead }
   const versions = survivors.filter((version) => !obsolete.includes(version))
   return { versions, tokenTombstones: uniteTokenTombstones(dead, tokenTombstonesOf(obsolete, false)) }
+}
+
+/** Whether the side that holds `held` and has seen `known` has superseded a version of the other side. */
+function hasSuperseded(held: readonly Version[], known: Knowledge, version: Version): boolean {
+  return known.has(version.dot) ? !holds(held, version.dot) : isJoinOfSuperseded(version, held, known)
 }
 
 const NONE: readonly Version[] = []

@@ -88,6 +88,8 @@ export interface Edit<State> {
   readonly needsFloors: boolean
   /** Whether a TTL in the request also applies to a key that exists. */
   readonly renewsExpiry: boolean
+  /** Whether no client has asked for the edit, which only joins the key's siblings (`core/causality/joins.ts`). */
+  readonly isJoin?: true
 }
 
 export const COUNTERS: Kind<Counter> = {
@@ -213,6 +215,7 @@ export function deleting<State>(kind: Kind<State>, { context, precondition }: De
 /** Changes nothing, so that its write only replaces the key's siblings with their join. */
 export function joining<State>(): Edit<State> {
   return {
+    isJoin: true,
     needsRead: true,
     ownsShare: false,
     needsFloors: false,

@@ -38,6 +38,7 @@ import type { CausalContext } from '../../core/causality/context-token.ts'
 import type { Actor } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { asJoinOf } from '../../core/causality/joins.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates, writeKeyState } from '../../core/causality/key-state.ts'
 import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { isLive, type Version } from '../../core/causality/version.ts'
@@ -266,12 +267,14 @@ export class KeyWriter<State> {
     const areRemovalsLikely = removedAtMs > 0 || followsExpiry
     const hasRemovals = this.kind.hasRemovals(state, areRemovalsLikely)
     const storedRemovedAtMs = hasRemovals ? Math.max(1, removedAtMs) : 0
+    const content = contentOf(bytes, storedRemovedAtMs, renewedAtMs)
+    const isJoin = exists && draft.applied.keys().every(({ edit }) => edit.isJoin)
     return {
       dot: this.#deps.dotAllocator.next(partition),
       timestamp,
       expiresAtMs: exists ? expiresAtMs : DELETED_AT_MS,
       token: null,
-      content: contentOf(bytes, storedRemovedAtMs, renewedAtMs),
+      content: isJoin ? asJoinOf(known.versions, content) : content,
     }
   }
 

@@ -3,6 +3,7 @@
 import { DotSet } from '../../../core/causality/dot-set.ts'
 import { isExpiryMarker } from '../../../core/causality/expiry-marker.ts'
 import { DELETED_AT_MS, isMarker } from '../../../core/causality/expiry.ts'
+import { asJoinOf } from '../../../core/causality/joins.ts'
 import type { KeyState } from '../../../core/causality/key-state.ts'
 import type { ConflictMode } from '../../../core/causality/merge-policy.ts'
 import { compareByTimestamp, isLive, type Version } from '../../../core/causality/version.ts'
@@ -63,5 +64,6 @@ export function joinedAfterExpiry(
   const decider = deciderOf(versions.filter((version) => isLive(version, nowMs)))
   const removedAtMs = Math.max(...versions.map(removedAtMsOf))
   if (decider === undefined) return { content: contentOf(bytes, removedAtMs), expiresAtMs: DELETED_AT_MS }
-  return { content: contentOf(bytes, removedAtMs, renewedAtMsOf(decider)), expiresAtMs: decider.expiresAtMs }
+  const content = asJoinOf(held, contentOf(bytes, removedAtMs, renewedAtMsOf(decider)))
+  return { content, expiresAtMs: decider.expiresAtMs }
 }

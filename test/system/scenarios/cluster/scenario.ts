@@ -120,8 +120,8 @@ export class Scenario {
 
   // ── faults ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Partitions these hosts from all others, and waits until every node has noticed. */
-  async cutOff(...hosts: readonly Host[]): Promise<void> {
+  /** Partitions these hosts from all others. No time passes. */
+  cut(...hosts: readonly Host[]): void {
     const { network } = this.cluster
     for (const a of hosts) {
       for (const b of this.cluster.hosts) {
@@ -130,6 +130,11 @@ export class Scenario {
         network.cut(b.name, a.name)
       }
     }
+  }
+
+  /** Partitions these hosts from all others, and waits until every node has noticed. */
+  async cutOff(...hosts: readonly Host[]): Promise<void> {
+    this.cut(...hosts)
     await this.until(() => this.#pairs().every(([a, b]) => hosts.includes(a) === hosts.includes(b) || !hears(a, b)))
   }
 
