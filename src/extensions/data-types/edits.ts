@@ -24,7 +24,7 @@ import {
   sizeOf,
   UPDATES_REMEMBERED,
 } from './model/collection.ts'
-import { COUNTER, type Counter, valueOf, wasDeleted } from './model/counter.ts'
+import { COUNTER, type Counter, inheritingFloors, keptFromMsOf, valueOf } from './model/counter.ts'
 import type { DataType } from './model/data-type.ts'
 import { floorsIn } from './model/floors.ts'
 import {
@@ -49,8 +49,13 @@ export interface Kind<State> extends DataType<State> {
    * record.
    */
   readonly prepare: (state: State, seen: DotSet, write: Carrier, ownsShare: boolean) => State
-  /** Whether the state has removals. A type that cannot tell returns `isLikely`, the guess from the key's history. */
-  readonly hasRemovals: (state: State, isLikely: boolean) => boolean
+  /**
+   * The time to store as that of the state's latest removal (`model/data-type.ts`), or 0 if nothing of the state must
+   * outlive its expiry. `earlierMs` is that time in the key's history.
+   */
+  readonly removedAtMsOf: (state: State, earlierMs: number, followsExpiry: boolean) => number
+  /** Adds what the edits must know of an expired state that the write spares (`model/expiry.ts`). */
+  readonly besideSpared?: (state: State, spared: State) => State
 }
 
 export type EditRefusal =
@@ -63,16 +68,8 @@ export interface Edit<State> {
    * different operation.
    */
   readonly recall: (state: State, write: Carrier) => 'same' | 'other' | null
-  /**
-   * Applies the edit. `exists` says whether the key has a value, before the edit and after it. `expires` says whether
-   * that value has an expiry.
-   */
-  readonly apply: (
-    state: State,
-    write: Carrier,
-    exists: boolean,
-    expires: boolean,
-  ) => { state: State; exists: boolean } | EditRefusal
+  /** Applies the edit. `exists` says whether the key has a value, before the edit and after it. */
+  readonly apply: (state: State, write: Carrier, exists: boolean) => { state: State; exists: boolean } | EditRefusal
   /** Whether the edit may remove or replace a part of this state. */
   readonly removesFrom: (state: State) => boolean
   /** The idempotent operations of this kind that the state remembers. Absent if the edit takes no idempotency key. */
@@ -96,7 +93,8 @@ export const COUNTERS: Kind<Counter> = {
   ...COUNTER,
   name: 'counter',
   editsPerWrite: 128,
-  hasRemovals: wasDeleted,
+  removedAtMsOf: keptFromMsOf,
+  besideSpared: inheritingFloors,
   prepare: ({ added, deleted }, seen, write, ownsShare) => ({
     added: compact(added, seen.retired, msOf(write), ownsShare ? write.dot : null),
     deleted: compact(deleted, NONE_RETIRED, msOf(write), null),
@@ -106,7 +104,11 @@ export const COUNTERS: Kind<Counter> = {
 // Adds the read's dots. With only the state's own dots, `seen` would have a gap for every write to another key of the
 // partition.
 const widen = (state: Collection, seen: DotSet): Collection => ({ ...state, seen: state.seen.union(seen) })
-const COLLECTIONS = { editsPerWrite: 32, prepare: widen, hasRemovals: (_: Collection, isLikely: boolean) => isLikely }
+// A state that was built after an expiry lacks the expired elements, so it counts as having removals. They need not be kept
+// beyond its own expiry.
+const removedAtMsOf = (_: Collection, earlierMs: number, followsExpiry: boolean): number =>
+  Math.max(earlierMs, Number(followsExpiry))
+const COLLECTIONS = { editsPerWrite: 32, prepare: widen, removedAtMsOf }
 export const SETS: Kind<Collection> = { ...SET, ...COLLECTIONS, name: 'set' }
 export const MAPS: Kind<Collection> = { ...MAP, ...COLLECTIONS, name: 'map' }
 
@@ -137,7 +139,7 @@ export function incrementing(
       if (attempts.length === 0) return null
       return attempts.some(({ amount }) => amount === by) ? 'same' : 'other'
     },
-    apply: (counter, write, _exists, expires) => {
+    apply: (counter, write) => {
       const isLateCopy = numbered && numbered.number < (floorsIn(counter.added.attempts).get(numbered.client) ?? 0)
       if (isLateCopy) return { type: 'retry-too-old' }
       const isRetry = token !== null && firstSentMs !== null
@@ -148,9 +150,8 @@ export function incrementing(
       const movesAwayFromZero = sum > 0n ? by > 0n : by < 0n
       if (!isInRange && movesAwayFromZero) return { type: 'integer-overflow' }
       const settled = settlement ? settle(counter.added, settlement, msOf(write)) : counter.added
-      // Keep the write number only if it can help to drop attempts later. A counter that expires drops none, and a
-      // client's first write is often its only one.
-      const isWorthKeeping = numbered !== undefined && numbered.number > 1 && !expires
+      // A client's first write is often its only one, so its number would not help to drop attempts.
+      const isWorthKeeping = numbered !== undefined && numbered.number > 1
       const added = add(settled, write.dot, by, token, msOf(write), isRetry, isWorthKeeping ? numbered : null)
       return { state: { ...counter, added }, exists: true }
     },

@@ -43,7 +43,7 @@ import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates, writeKeyState } from '.
 import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { isLive, type Version } from '../../core/causality/version.ts'
 import type { Carrier } from './model/collection.ts'
-import { contentOf, removedAtMsOf, renewedAtMsOf } from './model/data-type.ts'
+import { contentOf, removedAtMsOf, renewedAtMsOf, stateOf } from './model/data-type.ts'
 import { DELETED_AT_MS, isMarker } from '../../core/causality/expiry.ts'
 import { sparingExpired } from './model/expiry.ts'
 import { deciderOf, withKeyExpiry } from './model/key-expiry.ts'
@@ -215,10 +215,11 @@ export class KeyWriter<State> {
     known = { ...known, versions: withKeyExpiry(known.versions, msFromHybrid(carrier.timestamp)) }
     const unexpired = sparingExpired(known, msFromHybrid(carrier.timestamp))
     const doubtsExpiry = unexpired !== null && !this.#deps.isClockConfirmed()
+    const spared = doubtsExpiry ? known.versions.filter((version) => !unexpired.versions.includes(version)) : []
     if (doubtsExpiry) known = unexpired
     const receipt = found.type === 'read' ? readReceipt(plan, found) : found.receipt
     const diagnostics = explanation === null ? { receipt } : { receipt, explain: explanation.entries }
-    const draft = this.#edit(idOf(lead.options), jobs, known, fresh, carrier, diagnostics)
+    const draft = this.#edit(idOf(lead.options), jobs, known, spared, fresh, carrier, diagnostics)
     if (draft.applied.size === 0) return
     const version = this.#versionOf(draft, known, carrier, partition)
     const keyState = writeKeyState(version, known.seen, [])
@@ -261,13 +262,8 @@ export class KeyWriter<State> {
   #versionOf(draft: Draft<State>, known: KeyState, { timestamp }: Carrier, partition: PartitionId): Version {
     const { state, exists, expiresAtMs, removedAtMs, renewedAtMs } = draft
     const bytes = this.kind.encode(state)
-    // A state that was built after an expiry lacks the expired elements, so it counts as having removals. They need not be
-    // kept beyond its own expiry.
     const followsExpiry = !known.versions.every((held) => isLive(held, msFromHybrid(timestamp)))
-    const areRemovalsLikely = removedAtMs > 0 || followsExpiry
-    const hasRemovals = this.kind.hasRemovals(state, areRemovalsLikely)
-    const storedRemovedAtMs = hasRemovals ? Math.max(1, removedAtMs) : 0
-    const content = contentOf(bytes, storedRemovedAtMs, renewedAtMs)
+    const content = contentOf(bytes, this.kind.removedAtMsOf(state, removedAtMs, followsExpiry), renewedAtMs)
     const isJoin = exists && draft.applied.keys().every(({ edit }) => edit.isJoin)
     return {
       dot: this.#deps.dotAllocator.next(partition),
@@ -313,6 +309,7 @@ export class KeyWriter<State> {
     keyId: string,
     jobs: readonly Job<State>[],
     known: KeyState,
+    spared: readonly Version[],
     fresh: Reread | null,
     carrier: Carrier,
     diagnostics: Diagnostics,
@@ -324,8 +321,10 @@ export class KeyWriter<State> {
     const decider = deciderOf(live)
     // A key that is created again takes the renewal time of its DELETE, or a write from before that could outrank it.
     const predecessors = decider ? [decider] : known.versions.filter(isMarker)
+    let stored = this.recent.decode(keyId, known.versions, nowMs)
+    if (kind.besideSpared && spared.length > 0) stored = kind.besideSpared(stored, stateOf(kind, spared, nowMs))
     const draft: Draft<State> = {
-      state: kind.prepare(this.recent.decode(keyId, known.versions, nowMs), known.seen, carrier, ownsShare),
+      state: kind.prepare(stored, known.seen, carrier, ownsShare),
       exists: live.length > 0,
       expiresAtMs: decider?.expiresAtMs ?? null,
       renewedAtMs: Math.max(0, ...predecessors.map(renewedAtMsOf)),
@@ -361,7 +360,7 @@ export class KeyWriter<State> {
     const namesExpiry = job.options.expiresAtMs !== undefined || job.options.ttlMs !== undefined
     const setsExpiry = !existed || (job.edit.renewsExpiry && namesExpiry)
     const expiresAtMs = setsExpiry ? this.#expiryOf(job, carrier) : draft.expiresAtMs
-    const next = job.edit.apply(state, carrier, existed, expiresAtMs !== null)
+    const next = job.edit.apply(state, carrier, existed)
     if ('type' in next) return job.end({ ...next, ...diagnostics })
     // An edit that finds no value and leaves none has nothing to write, unless an earlier edit has just deleted the
     // value. A key that may be lost still gets a marker, or its value could reappear when the missing files are

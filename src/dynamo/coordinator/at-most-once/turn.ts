@@ -16,7 +16,6 @@ import { type Dot, parseDot } from '../../../core/causality/dot.ts'
 import { type HybridTime, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
 import type { ProvisionalToken } from '../../../core/at-most-once/tokens.ts'
 import type { Version } from '../../../core/causality/version.ts'
-import type { FeatureSupport } from '../../../core/feature-levels.ts'
 import { hasMajorityOf } from '../../../core/quorum/level.ts'
 import { race } from '../../../errors.ts'
 import { type LapsedClaim, NO_HOLD, type TurnClaim, type TurnNotes } from '../../../support/protocol/turn-messages.ts'
@@ -33,7 +32,6 @@ import { latestKnown, type TimestampDeps } from '../write/timestamps.ts'
 
 export interface TurnDeps extends TimestampDeps {
   readonly pauses: Pauses
-  readonly featureLevels: FeatureSupport
 }
 
 export interface TurnTerms {

@@ -6,8 +6,9 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../../../core/bytes.ts'
 import { NONE_RETIRED } from '../../../core/causality/actor.ts'
 import { type Dot, sameDot } from '../../../core/causality/dot.ts'
 import type { DataType } from './data-type.ts'
+import { countBelowFloors, settledAtMsOf } from './floors.ts'
 import type { IncrementAttempt } from './increment-attempt.ts'
-import { EMPTY_TALLY, joinTallies, type Share, sumOf, type Tally } from './tally.ts'
+import { EMPTY_TALLY, joinTallies, type Share, sumOf, type Tally, withFloorsOf } from './tally.ts'
 
 export interface Counter {
   readonly added: Tally
@@ -22,8 +23,26 @@ export function valueOf({ added, deleted }: Counter): bigint {
   return sumOf(added) - sumOf(deleted)
 }
 
-export function wasDeleted({ deleted: { base, shares } }: Counter): boolean {
+function wasDeleted({ deleted: { base, shares } }: Counter): boolean {
   return shares.length > 0 || base.upTo !== NONE_RETIRED
+}
+
+/**
+ * The time from which a counter's state must be kept for a day, even if it expires: that of its latest DELETE or of the
+ * latest floor below which it has dropped attempts. 1 if the state is needed only until it can be purged, because another
+ * primary may drop attempts below its floors. 0 if nothing must outlive the expiry. `earlierMs` is the same for the
+ * versions that the state replaces.
+ */
+export function keptFromMsOf(counter: Counter, earlierMs: number): number {
+  const { attempts } = counter.added
+  const settledAtMs = settledAtMsOf(attempts)
+  const inheritsFloors = earlierMs > 0 && attempts.some(({ write }) => write !== null)
+  const isKept = wasDeleted(counter) || settledAtMs > 0 || inheritsFloors || countBelowFloors(attempts) > 0
+  return isKept ? Math.max(1, earlierMs, settledAtMs) : 0
+}
+
+export function inheritingFloors(counter: Counter, expired: Counter): Counter {
+  return { ...counter, added: withFloorsOf(counter.added, expired.added) }
 }
 
 /** A JSON number is exact only up to 2^53, so larger integers are strings of digits. */
@@ -42,7 +61,7 @@ export const COUNTER: DataType<Counter> = {
   removalsOf: (bytes) => bytes,
   without: (counter, removals) => {
     const expired = COUNTER.decode(removals)
-    return wasDeleted(expired) ? COUNTER.join(counter, COUNTER.clear(expired, null)) : counter
+    return wasDeleted(expired) ? COUNTER.join(counter, COUNTER.clear(expired, null)) : inheritingFloors(counter, expired)
   },
   dotsOf: () => null,
   render: (counter) => [Buffer.from(JSON.stringify(jsonInteger(valueOf(counter))))],

@@ -6,6 +6,8 @@
 // floor only once the floor is *settled*: no further attempt below it can be made, and the tally has merged all that
 // were. Until then another attempt of the same increment may exist, and it is recognized as a duplicate only while both
 // attempts are listed. The README of `extensions/data-types` has the argument.
+//
+// Dropped attempts may live on in a concurrent version with a later expiry. So a floor outlives its counter's expiry.
 
 import type { IncrementAttempt } from './increment-attempt.ts'
 
@@ -51,4 +53,23 @@ export function withoutSettled(attempts: readonly IncrementAttempt[]): Increment
     // A floor that is older than the attempt would age out before it.
     return settled === undefined || write.number >= settled.floor || atMs > settled.atMs
   })
+}
+
+/**
+ * The highest floor of each client, as attempts that add nothing and match no retry. They are not settled, because the
+ * tally that takes them may lack attempts below them.
+ */
+export function bareFloors(attempts: readonly IncrementAttempt[]): IncrementAttempt[] {
+  const floors = floorsIn(attempts)
+  return attempts.flatMap((attempt) => {
+    const { write } = attempt
+    if (write === null || write.floor !== floors.get(write.client)) return []
+    floors.delete(write.client)
+    return [{ ...attempt, token: write.client, amount: 0n, isRetry: false, isDuplicate: false, isFloorSettled: false }]
+  })
+}
+
+/** The time of the latest settled floor, or 0 if there is none. */
+export function settledAtMsOf(attempts: readonly IncrementAttempt[]): number {
+  return attempts.reduce((latest, { isFloorSettled, atMs }) => (isFloorSettled ? Math.max(latest, atMs) : latest), 0)
 }

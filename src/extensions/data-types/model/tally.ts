@@ -13,7 +13,7 @@ import { IDEMPOTENCY_WINDOW_MS } from '../../../core/at-most-once/tokens.ts'
 import { NONE_RETIRED } from '../../../core/causality/actor.ts'
 import { type Actor, compareDots, type Dot } from '../../../core/causality/dot.ts'
 import type { WriteNumber } from '../../../core/at-most-once/write-number.ts'
-import { withFloorsSettled, withoutSettled } from './floors.ts'
+import { bareFloors, withFloorsSettled, withoutSettled } from './floors.ts'
 import type { IncrementAttempt } from './increment-attempt.ts'
 
 /** How many idempotent increments a counter remembers. */
@@ -74,6 +74,12 @@ export function joinTallies(a: Tally, b: Tally): Tally {
   const attempts = unite(notSubtracted(a, b), notSubtracted(b, a), compareAttempts, joinAttempts)
   const forgottenUpToMs = Math.max(a.forgottenUpToMs, b.forgottenUpToMs)
   return { base, shares: shares.filter(({ id }) => id.actor > base.upTo), attempts, forgottenUpToMs }
+}
+
+/** Adds the floors of an expired tally, and nothing else of it. */
+export function withFloorsOf(tally: Tally, expired: Tally): Tally {
+  const floors = bareFloors(expired.attempts).sort(compareAttempts)
+  return { ...tally, attempts: unite(tally.attempts, floors, compareAttempts, joinAttempts) }
 }
 
 /** Joins two copies of one attempt. A stored copy may lack its number. */
@@ -202,7 +208,8 @@ function isRecent({ atMs }: IncrementAttempt, nowMs: number): boolean {
 function withDuplicatesMarked(attempts: readonly IncrementAttempt[]): readonly IncrementAttempt[] {
   const firsts = new Map<string, IncrementAttempt>()
   return attempts.map((attempt) => {
-    if (attempt.isDuplicate) return attempt
+    // The bare floors of one client share a token, and none may be dropped as the duplicate of a lower one.
+    if (attempt.isDuplicate || attempt.token === attempt.write?.client) return attempt
     const first = firsts.get(attempt.token)
     if (first?.amount === attempt.amount && isRecent(first, attempt.atMs)) return { ...attempt, isDuplicate: true }
     firsts.set(attempt.token, attempt)
