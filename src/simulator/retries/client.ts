@@ -31,6 +31,8 @@ const READ_MS = 1500
 const LATENCY_MS = 0.2
 /** What a proxy answers in place of a node if the write `isCutOff`. */
 const FORBIDDEN = failureOf(403, null)
+/** What a load balancer answers in place of a silent node. */
+const GATEWAY_TIMEOUT = failureOf(504, null)
 
 export type Stage = Pick<World, 'cluster' | 'trace'>
 export type Target = Pick<KeyOptions, 'bucket' | 'key' | 'r' | 'w' | 'sloppy'>
@@ -54,6 +56,11 @@ export interface ClientSettings {
   readonly fenceErrorMs: number
   /** How long the client waits for a response before it takes the node for silent. */
   readonly silenceMs: number
+  /**
+   * Whether its only address is a load balancer, which takes the nodes in turn. The balancer then answers in place of a
+   * node that stays silent for `silenceMs`.
+   */
+  readonly isBalanced?: boolean
 }
 
 type Written = Stored | Deleted
@@ -66,6 +73,7 @@ export class RetryingClient {
   readonly #stage: Stage
   readonly #target: Target
   readonly #silenceMs: number
+  readonly #isBalanced: boolean
   readonly #random: SeededRandom
   readonly #deps: GuardDeps
   /** The nodes that have not answered an attempt of the current write. They are asked last. */
@@ -76,11 +84,13 @@ export class RetryingClient {
   #abandoned: Promise<Written | null> | null = null
 
   /** `node` answers the client's lookup of the bucket. */
-  constructor(stage: Stage, node: NodeApi, target: Target, { clockErrorMs, fenceErrorMs, silenceMs }: ClientSettings) {
+  constructor(stage: Stage, node: NodeApi, target: Target, client: ClientSettings) {
+    const { clockErrorMs, fenceErrorMs, silenceMs, isBalanced = false } = client
     const { random, time } = stage.cluster
     this.#stage = stage
     this.#target = target
     this.#silenceMs = silenceMs
+    this.#isBalanced = isBalanced
     this.#random = random.fork(`fences ${target.bucket}/${target.key}`)
     this.#originMs = WALL_EPOCH_MS + clockErrorMs
     const fences = new Fences(() => Buffer.from(this.#random.bytes(8)).toString('hex'))
@@ -92,7 +102,6 @@ export class RetryingClient {
       fences,
       busyUntil: new Map(),
       factsOf: () => facts,
-      hasSeveralAddresses: () => true,
       number: () => brokenInvariant('a plain write needs no idempotency key'),
     }
   }
@@ -104,8 +113,9 @@ export class RetryingClient {
     const operation: Operation = { op: write.value === null ? 'delete' : 'put', bucket, key }
     const guard = new WriteGuard(this.#deps, operation)
     const addresses = {
-      endpoints: write.route,
+      endpoints: this.#isBalanced ? write.route.slice(0, 1) : write.route,
       choose: (_route: unknown, except: readonly Host[]): Host | null => {
+        if (this.#isBalanced) return except.length > 0 ? null : (write.route[this.attempts % write.route.length] ?? null)
         const left = write.route.filter((host) => !except.includes(host))
         return left.find((host) => !this.#silent.has(host)) ?? left[0] ?? null
       },
@@ -177,7 +187,9 @@ export class RetryingClient {
     })
 
     const patienceMs = Math.max(this.#silenceMs, attempts.graceMs(sentAt, sentAt))
-    const result = await (attempts.mayAbandon ? race([pending, wait(time, patienceMs)]) : pending)
+    let result: Written | Refusal | void
+    if (this.#isBalanced) result = await this.#throughBalancer(pending)
+    else result = await (attempts.mayAbandon ? race([pending, wait(time, patienceMs)]) : pending)
     if (result === undefined) {
       this.#silent.add(host)
       this.#abandoned = pending.then((late) => ('ok' in late ? null : late))
@@ -190,6 +202,12 @@ export class RetryingClient {
     }
     fences.noteRoundTrip(sentAt, time.now)
     return attempts.onSuccess(result)
+  }
+
+  async #throughBalancer(pending: Promise<Written | Refusal>): Promise<Written | Refusal> {
+    const result = await race([pending, wait(this.#stage.cluster.time, this.#silenceMs)])
+    this.hasLostAttempt ||= result === undefined
+    return result ?? { ...GATEWAY_TIMEOUT, fault: 'cluster' }
   }
 
   /** Reads through the first of these nodes that can. Null if none can. */

@@ -1,9 +1,8 @@
-// Ends an ordinary seed with retried writes. It plays three fixed rounds of stories in the seed's buckets, and then one
+// Ends an ordinary seed with retried writes. It plays four fixed rounds of stories in the seed's buckets, and then one
 // random round for each hold of `story.ts`.
 //
 // It runs after the other faults, because the promise covers only strict writes whose node returns with its disk.
 
-import { REPLICAS_MIN } from '../../clients/client/retries/write-guard.ts'
 import type { SeededRandom } from '../machines/seeded-random.ts'
 import { wait } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'
@@ -33,6 +32,7 @@ const SILENCES_MS = [0.5, 2, 20, 60, 60, 60, 300]
 
 const CLIENT: ClientSettings = { clockErrorMs: 0, fenceErrorMs: 0, silenceMs: 20 }
 const SET: Plot = { before: [], held: 'set', after: ['set'], context: 'latest', client: CLIENT, sloppy: false }
+const BALANCED: Plot = { ...SET, after: ['delete'], client: { ...CLIENT, silenceMs: 100, isBalanced: true } }
 /**
  * First attempts that could arrive after the next write: behind their fence, before a fence that is far off, a delete,
  * and one whose retry is refused.
@@ -50,7 +50,7 @@ export async function checkRetriedWrites(world: World): Promise<void> {
   const { cluster, plan } = world
   const primariesOf = (bucket: string, key: string): readonly string[] =>
     cluster.serving[0]?.node?.status.place(bucket, key).preferenceList ?? []
-  const buckets = plan.buckets.map(({ name }) => name).filter((name) => primariesOf(name, '').length >= REPLICAS_MIN)
+  const buckets = plan.buckets.map(({ name }) => name)
   const random = cluster.random.fork('retried writes')
   const played: (readonly [Hold, Story])[] = []
   for (const [number, round] of roundsOf(random, buckets, !plan.memory).entries()) {
@@ -82,6 +82,7 @@ function roundsOf(random: SeededRandom, buckets: readonly string[], hasDisks: bo
   return [
     { at: 'network', isOfRetry: false, durationMs: 1000, buckets, plots: OVERTAKEN },
     { at: 'stored', isOfRetry: false, durationMs: 1000, buckets, plots: [SET] },
+    { at: 'stored', isOfRetry: false, durationMs: 1000, buckets, plots: [BALANCED] },
     { at: 'stored', isOfRetry: false, durationMs: 1800, buckets: buckets.slice(0, 1), plots: [STRANDED] },
     ...random.shuffle(HOLDS.filter((at) => at !== 'killed' || hasDisks)).map((at) => ({
       at,
@@ -104,6 +105,7 @@ function plotOf(random: SeededRandom): Plot {
       clockErrorMs: random.pick(CLOCK_ERRORS_MS),
       fenceErrorMs: random.pick(FENCE_ERRORS_MS),
       silenceMs: random.pick(SILENCES_MS),
+      isBalanced: random.chance(0.25),
     },
     ...(random.chance(0.5) && { sloppy: false }),
     isCutOff: random.chance(0.15),

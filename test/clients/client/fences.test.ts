@@ -39,7 +39,8 @@ test('a node reads the text of a fence', () => {
 test('a fence moves out with slow round trips and an expected delay, up to the deadline, and comes back', () => {
   const fences = fencesAtZero()
   expect(leadOf(fences, 0, { delayMs: 100 })).toBe(250)
-  expect(leadOf(fences, 0, { delayMs: 9000, callMs: 2000 })).toBe(1000)
+  expect(leadOf(fences, 0, { delayMs: 900, callMs: 2000 })).toBe(1000)
+  expect(leadOf(fences, 0, { delayMs: 9000, callMs: 2000 })).toBe(1800)
   fences.noteRoundTrip(0, 400)
   expect([leadOf(fences, 400), leadOf(fences, 60_000)]).toEqual([800, 150])
   fences.noteRoundTrip(0, 2000)

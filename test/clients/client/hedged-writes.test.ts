@@ -284,7 +284,6 @@ describe('a plain write', () => {
 
   test.for<[string, Record<string, string>, object]>([
     ['without the time of a node', {}, SETTINGS],
-    ['with two replicas', FEATURES, { ...SETTINGS, n: 2 }],
     ['in a counter bucket', FEATURES, { ...SETTINGS, conflict: 'counter' }],
   ])('has no fence %s', async ([, features, settings]) => {
     const { bucket, first, alias, second } = await members(() => STORED, features, settings)

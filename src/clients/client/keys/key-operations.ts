@@ -38,8 +38,9 @@ function outOfReach(
     if (failure.fault !== 'cluster') return false
     wasReported ||= isReport(failure)
     const now = clock.now()
-    const usable = session.topology.endpoints.filter((endpoint) => endpoint.isUsable(now)).length
-    const hasAskedAll = ++asked >= Math.min(NODES_ASKED_MAX, usable)
+    const { endpoints, mayBeBalanced } = session.topology
+    const nodes = mayBeBalanced ? Infinity : endpoints.filter((endpoint) => endpoint.isUsable(now)).length
+    const hasAskedAll = ++asked >= Math.min(NODES_ASKED_MAX, nodes)
     return wasReported && (hasAskedAll || call.deadline - now < call.timeoutMs * 0.75)
   }
 }

@@ -11,6 +11,9 @@ import type { Failure } from '../operations.ts'
 
 /** The time that an attempt has to reach its node, besides its expected delay. */
 const LEAD_MS_MIN = 150
+/** The share of a call's timeout that a fence may take, and the same for a request that needs more than that to arrive. */
+const CALL_SHARE = 0.5
+const SLOW_CALL_SHARE = 0.9
 /** The half-life with which a slow round trip is forgotten. */
 const HALF_LIFE_MS = 1000
 /** How long the most advanced clock is followed without confirmation. It may have been set back. */
@@ -84,11 +87,12 @@ export class Fences {
 
   /**
    * The fence for a request that leaves now, and may need `delayMs` for the network and the node's queue (`routing/backlog.ts`).
-   * It ends within the request's timeout, and within half of the call's, because a retry waits for it and then needs time.
+   * It ends within the request's timeout, and well before the call's, because a retry waits for it and then needs time.
    */
   place(now: number, delayMs: number, timeoutMs: number, callTimeoutMs: number): PlacedFence {
     const neededMs = Math.max(LEAD_MS_MIN + delayMs, 2 * this.#longestRoundTripMs(now))
-    const leadMs = Math.min(neededMs, timeoutMs, callTimeoutMs / 2)
+    const share = delayMs > CALL_SHARE * callTimeoutMs ? SLOW_CALL_SHARE : CALL_SHARE
+    const leadMs = Math.min(neededMs, timeoutMs, share * callTimeoutMs)
     return {
       afterMs: 0,
       untilMs: Math.floor(this.#originMs + now + leadMs),

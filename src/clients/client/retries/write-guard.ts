@@ -1,6 +1,9 @@
 // Gives each attempt of a write the options that make its retry safe. Like `attempts.ts`, it has no timers or I/O.
 //
-// A silent node may still run an attempt that was abandoned. In `siblings` and `lww`, a fence makes that harmless
+// That does not depend on the client's addresses: a single one may be a load balancer, which gives up on a node and sends
+// the retry to another. Only whether the client itself abandons an attempt does.
+//
+// A node may still run an attempt that was given up. In `siblings` and `lww`, a fence makes that harmless
 // (`fences.ts`). An atomic key decides all attempts in one order, and remembers the result under the idempotency key. But
 // a busy key forgets results, and so does a bucket that is cleared or deleted. So the first attempt *claims* the greatest
 // age at which a node would still accept it, and names the bucket's generation. It is refused if the key does not
@@ -19,7 +22,9 @@ import { DATE_PRECISION_MS } from '../requests/node-clock.ts'
 import { type Failure, hasCondition, keyId, type Mode, type Operation } from '../operations.ts'
 
 /** With fewer replicas, every quorum includes the silent one, so no attempt is abandoned. */
-export const REPLICAS_MIN = 3
+const REPLICAS_MIN = 3
+/** No key remembers a result for five minutes, so a greater claim would only be refused. */
+const CLAIM_MS_MAX = 240_000
 /** How long a node must be silent before an attempt that has only its idempotency key is abandoned. */
 const PAUSE_MS_MIN = 1000
 /** The same for a request about a lease. A shorter silence may be that of a busy node. */
@@ -43,7 +48,6 @@ export interface GuardDeps {
   /** The keys that have refused a claimed age, each with the time until which its writes claim none. */
   readonly busyUntil: Map<string, number>
   factsOf(bucket: string): BucketFacts | undefined
-  hasSeveralAddresses(): boolean
   /** Returns a new idempotency key, and the function that releases it. */
   number(bucket: string, key: string): { readonly idempotencyKey: string; readonly end: () => void }
 }
@@ -67,7 +71,7 @@ export class WriteGuard {
   /** Whether an atomic key remembers the result under an idempotency key. */
   #isRemembered = false
   /** Whether the latest attempt has a protection, so that it cannot undo its retry. */
-  #mayBeAbandoned = false
+  #isProtected = false
   readonly #deps: GuardDeps
   readonly #operation: Operation
   #number: ReturnType<GuardDeps['number']> | null = null
@@ -89,7 +93,8 @@ export class WriteGuard {
   }
 
   get mayBeAbandoned(): boolean {
-    return this.#mayBeAbandoned
+    const hasSpareReplica = (this.#facts?.settings?.n ?? 0) >= REPLICAS_MIN
+    return this.#protection === 'lease' || (this.#isProtected && hasSpareReplica)
   }
 
   /** Whether only the bucket's mode, which is unknown, can tell if the write may be repeated. */
@@ -137,11 +142,11 @@ export class WriteGuard {
     const claimsAge = !isInDoubt && this.#protection === 'claimed-age'
     const reliesOnKey = this.#protection === 'idempotency-key' && !this.#isHedgeRefused
     const hedgeGeneration = claimsAge || reliesOnKey || this.#fenced?.isBounded ? facts?.hedgeGeneration : undefined
-    this.#mayBeAbandoned = hedgeGeneration !== undefined || this.#protection === 'lease'
+    this.#isProtected = hedgeGeneration !== undefined || this.#protection === 'lease'
     const idempotencyKey = this.#idempotencyKey
     let retryAgeMs: number | undefined
     // A request may take longer than an attempt's timeout, in a batch or on a slow link, but at most twice as long.
-    if (claimsAge) retryAgeMs = 2 * timeoutMs + DATE_PRECISION_MS
+    if (claimsAge) retryAgeMs = Math.min(2 * timeoutMs + DATE_PRECISION_MS, CLAIM_MS_MAX)
     else if (isInDoubt && idempotencyKey !== undefined) retryAgeMs = Math.max(1, Math.ceil(now - this.#firstAt))
     const expectConflict = followsMode(operation) ? facts?.mode : operation.expectConflict
     return { ...operation, expectConflict, idempotencyKey, retryAgeMs, hedgeGeneration }
@@ -162,7 +167,6 @@ export class WriteGuard {
     if (leaseToken !== undefined) return 'lease'
     const facts = this.#facts
     if (facts?.settings === undefined || facts.hedgeGeneration === undefined || this.#isHedgeRefused) return 'none'
-    if (facts.settings.n < REPLICAS_MIN || !this.#deps.hasSeveralAddresses()) return 'none'
     if ((expectConflict ?? facts.mode) === 'atomic') {
       const isBusy = now < (this.#deps.busyUntil.get(keyId(bucket, key)) ?? 0)
       return facts.settings.isAtomic && isRepeatable !== true && !isBusy ? 'claimed-age' : 'none'
@@ -189,7 +193,7 @@ export class WriteGuard {
       }
     }
     const isClaimRefused = code === 'retry-too-old' && this.#protection === 'claimed-age'
-    if (this.#mayBeAbandoned && (code === 'hedge-refused' || isClaimRefused)) {
+    if (this.#isProtected && (code === 'hedge-refused' || isClaimRefused)) {
       this.#isHedgeRefused = true
       return facts === null ? { step: 'again', isKeyBusy: true } : { step: 'again', facts }
     }

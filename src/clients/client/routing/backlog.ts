@@ -61,7 +61,9 @@ export class Backlog {
     this.#untriedBytesPerMs = Math.min(bytesPerMs, BYTES_PER_MS_ASSUMED)
   }
 
+  /** With one address, no attempt is abandoned. A low guess then delays nothing, and a high one wastes an upload. */
   #bandwidthOf(endpoint: Endpoint): number {
-    return this.#bytesPerMs.get(endpoint) ?? this.#untriedBytesPerMs
+    const guess = this.#topology.endpoints.length === 1 ? BYTES_PER_MS_MIN : this.#untriedBytesPerMs
+    return this.#bytesPerMs.get(endpoint) ?? guess
   }
 }

@@ -70,7 +70,6 @@ export class Session {
       fences: this.topology.fences,
       busyUntil: new Map(),
       factsOf: (bucket) => this.settings.factsOf(bucket),
-      hasSeveralAddresses: () => this.topology.endpoints.length > 1,
       number: (bucket, key) => this.writeNumbers.begin(bucket, [key]),
     }
   }

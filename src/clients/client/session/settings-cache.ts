@@ -105,9 +105,8 @@ export class SettingsCache {
   async learn(bucket: string, json: Fields, headers?: JsonReply['headers']): Promise<void> {
     const cached = this.#add(bucket)
     if (headers !== undefined) this.#storeHedging(cached, headers)
-    // Hedging needs the headers of a lookup. Its settings are not stored, because they may be older than these.
-    const lacksHeaders = json['conflict'] === 'atomic' || headers === undefined
-    if (lacksHeaders && this.#topology.endpoints.length > 1)
+    // Safe retries need the headers of a lookup. Its settings are not stored, because they may be older than these.
+    if (json['conflict'] === 'atomic' || headers === undefined)
       cached.first = this.#loadHeaders(bucket, cached).then((loaded) => {
         if (loaded === null) cached.lookUpAt = clock.now() + RETRY_MS
         cached.first = null

@@ -64,6 +64,11 @@ describe.each(Object.entries(BUCKETS))('in a %s bucket', (_name, bucket) => {
     await playAll(bucket, { at, isOfRetry: true })
   })
 
+  test.each(HOLDS)('an attempt that a load balancer gives up on (%s) changes nothing', async (at) => {
+    const stories = await playAll(bucket, { at, isOfRetry: false }, { ...CLIENT, silenceMs: 100, isBalanced: true })
+    expect(stories.filter(({ wasRetried }) => wasRetried).length).toBeGreaterThan(stories.length / 3)
+  })
+
   test.each([-60_000, 60_000])('clocks that are wrong by %i ms neither reorder nor fail a write', LIMIT, async (ms) => {
     const client = { ...CLIENT, clockErrorMs: Math.min(0, ms), fenceErrorMs: ms }
     await playAll(bucket, { at: 'network', isOfRetry: false }, client)
