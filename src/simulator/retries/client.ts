@@ -115,7 +115,8 @@ export class RetryingClient {
     const addresses = {
       endpoints: this.#isBalanced ? write.route.slice(0, 1) : write.route,
       choose: (_route: unknown, except: readonly Host[]): Host | null => {
-        if (this.#isBalanced) return except.length > 0 ? null : (write.route[this.attempts % write.route.length] ?? null)
+        if (this.#isBalanced)
+          return except.length > 0 ? null : (write.route[this.attempts % write.route.length] ?? null)
         const left = write.route.filter((host) => !except.includes(host))
         return left.find((host) => !this.#silent.has(host)) ?? left[0] ?? null
       },

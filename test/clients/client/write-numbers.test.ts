@@ -1,5 +1,6 @@
 // The client's numbered idempotency keys, as the nodes read them.
 
+import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { usersKeyOf, WriteNumbers } from '../../../src/clients/client/retries/write-numbers.ts'
 import { numberedKeyOf, writeNumberIn } from '../../../src/dynamo/coordinator/at-most-once/idempotency.ts'
@@ -40,4 +41,10 @@ test('a key of a user is not taken for a numbered one, even if it looks like one
     expect(writeNumberIn(similar)).toBeUndefined()
   }
   expect(writeNumberIn(usersKeyOf(key)!)).toBeUndefined()
+})
+
+test('the nodes read the numbered key that the manual shows', () => {
+  const page = readFileSync(new URL('../../../docs/guides/retries.md', import.meta.url), 'utf8')
+  const [, shown = ''] = /`(~quorate\.[^`]+)`/.exec(page) ?? []
+  expect(writeNumberIn(shown)).toEqual({ client: '00000000000000c1', number: 40, floor: 40 })
 })

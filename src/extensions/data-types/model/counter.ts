@@ -61,7 +61,9 @@ export const COUNTER: DataType<Counter> = {
   removalsOf: (bytes) => bytes,
   without: (counter, removals) => {
     const expired = COUNTER.decode(removals)
-    return wasDeleted(expired) ? COUNTER.join(counter, COUNTER.clear(expired, null)) : inheritingFloors(counter, expired)
+    return wasDeleted(expired)
+      ? COUNTER.join(counter, COUNTER.clear(expired, null))
+      : inheritingFloors(counter, expired)
   },
   dotsOf: () => null,
   render: (counter) => [Buffer.from(JSON.stringify(jsonInteger(valueOf(counter))))],

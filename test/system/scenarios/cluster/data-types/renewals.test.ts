@@ -57,82 +57,85 @@ describe('a renewal of a set that is concurrent with a later change without a TT
   })
 })
 
-describe.each(['set', 'counter'] as const)('a DELETE of a %s that is concurrent with the join of its siblings', (conflict) => {
-  function add(scenario: Scenario, through: Host, name: string, ttlMs: number | null): Promise<unknown> {
-    if (conflict === 'counter') return increment(scenario, through, { ttlMs })
-    return update(scenario, through, { add: [name], ttlMs })
-  }
+describe.each(['set', 'counter'] as const)(
+  'a DELETE of a %s that is concurrent with the join of its siblings',
+  (conflict) => {
+    function add(scenario: Scenario, through: Host, name: string, ttlMs: number | null): Promise<unknown> {
+      if (conflict === 'counter') return increment(scenario, through, { ttlMs })
+      return update(scenario, through, { add: [name], ttlMs })
+    }
 
-  /** All replicas hold two siblings with different expiries, and are cut before one of them has written the join. */
-  async function beforeTheJoin(): Promise<Scenario> {
-    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict } })
-    const { r0, r1 } = scenario
-    await scenario.cutOff(r0)
-    await add(scenario, r0, 'eggs', HOUR_MS)
-    await add(scenario, r1, 'tea', 2 * HOUR_MS)
-    await scenario.reunite()
-    await scenario.get(r1, { r: 'all' })
-    await scenario.cluster.time.runFor(20)
-    scenario.cut(r0)
-    return scenario
-  }
+    /** All replicas hold two siblings with different expiries, and are cut before one of them has written the join. */
+    async function beforeTheJoin(): Promise<Scenario> {
+      const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict } })
+      const { r0, r1 } = scenario
+      await scenario.cutOff(r0)
+      await add(scenario, r0, 'eggs', HOUR_MS)
+      await add(scenario, r1, 'tea', 2 * HOUR_MS)
+      await scenario.reunite()
+      await scenario.get(r1, { r: 'all' })
+      await scenario.cluster.time.runFor(20)
+      scenario.cut(r0)
+      return scenario
+    }
 
-  async function joinAlone(scenario: Scenario): Promise<void> {
-    const { r0 } = scenario
-    expect(await versionsAt(r0)).toHaveLength(2)
-    await scenario.cluster.time.runFor(15_000)
-    expect(await versionsAt(r0)).toHaveLength(1)
-  }
+    async function joinAlone(scenario: Scenario): Promise<void> {
+      const { r0 } = scenario
+      expect(await versionsAt(r0)).toHaveLength(2)
+      await scenario.cluster.time.runFor(15_000)
+      expect(await versionsAt(r0)).toHaveLength(1)
+    }
 
-  test('leaves no key, from the first read on', async () => {
-    const scenario = await beforeTheJoin()
-    await scenario.delete(scenario.r1)
-    await joinAlone(scenario)
-    await scenario.reunite()
-    expect(await valueOf(scenario, scenario.r0, 'all')).toBeUndefined()
-    await scenario.cluster.time.runFor(60_000)
-    await expectEverywhere(scenario, undefined)
-  })
+    test('leaves no key, from the first read on', async () => {
+      const scenario = await beforeTheJoin()
+      await scenario.delete(scenario.r1)
+      await joinAlone(scenario)
+      await scenario.reunite()
+      expect(await valueOf(scenario, scenario.r0, 'all')).toBeUndefined()
+      await scenario.cluster.time.runFor(60_000)
+      await expectEverywhere(scenario, undefined)
+    })
 
-  test('leaves no key if a change has come between the siblings and the DELETE', async () => {
-    const scenario = await beforeTheJoin()
-    await add(scenario, scenario.r1, 'milk', null)
-    await scenario.delete(scenario.r1)
-    await joinAlone(scenario)
-    await heal(scenario)
-    await scenario.cluster.time.runFor(60_000)
-    await expectEverywhere(scenario, undefined)
-  })
+    test('leaves no key if a change has come between the siblings and the DELETE', async () => {
+      const scenario = await beforeTheJoin()
+      await add(scenario, scenario.r1, 'milk', null)
+      await scenario.delete(scenario.r1)
+      await joinAlone(scenario)
+      await heal(scenario)
+      await scenario.cluster.time.runFor(60_000)
+      await expectEverywhere(scenario, undefined)
+    })
 
-  test('spares an addition that follows the join', async () => {
-    const scenario = await beforeTheJoin()
-    await scenario.delete(scenario.r1)
-    await joinAlone(scenario)
-    await add(scenario, scenario.r0, 'milk', null)
-    await heal(scenario)
-    await scenario.cluster.time.runFor(60_000)
-    await expectEverywhere(scenario, conflict === 'set' ? ['milk'] : 1)
-  })
+    test('spares an addition that follows the join', async () => {
+      const scenario = await beforeTheJoin()
+      await scenario.delete(scenario.r1)
+      await joinAlone(scenario)
+      await add(scenario, scenario.r0, 'milk', null)
+      await heal(scenario)
+      await scenario.cluster.time.runFor(60_000)
+      await expectEverywhere(scenario, conflict === 'set' ? ['milk'] : 1)
+    })
 
-  test('spares a sibling that it has not seen', async () => {
-    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict } })
-    const { r0, r1, r2 } = scenario
-    await scenario.cutOff(r0)
-    await add(scenario, r0, 'eggs', HOUR_MS)
-    await add(scenario, r1, 'tea', 2 * HOUR_MS)
-    await scenario.cluster.time.runFor(20)
-    scenario.cluster.network.healAll()
-    await scenario.cutOff(r1)
-    await scenario.until(() => hears(r0, r2) && hears(r2, r0))
-    await scenario.get(r2)
-    await scenario.cluster.time.runFor(15_000)
-    expect(await versionsAt(r0)).toHaveLength(1)
-    await scenario.delete(r1)
-    await heal(scenario)
-    await scenario.cluster.time.runFor(60_000)
-    await expectEverywhere(scenario, conflict === 'set' ? ['eggs'] : 1)
-  })
-})
+    test('spares a sibling that it has not seen', async () => {
+      const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict } })
+      const { r0, r1, r2 } = scenario
+      await scenario.cutOff(r0)
+      await add(scenario, r0, 'eggs', HOUR_MS)
+      await add(scenario, r1, 'tea', 2 * HOUR_MS)
+      await scenario.cluster.time.runFor(20)
+      scenario.cluster.network.healAll()
+      await scenario.cutOff(r1)
+      await scenario.until(() => hears(r0, r2) && hears(r2, r0))
+      await scenario.get(r2)
+      await scenario.cluster.time.runFor(15_000)
+      expect(await versionsAt(r0)).toHaveLength(1)
+      await scenario.delete(r1)
+      await heal(scenario)
+      await scenario.cluster.time.runFor(60_000)
+      await expectEverywhere(scenario, conflict === 'set' ? ['eggs'] : 1)
+    })
+  },
+)
 
 test('a counter that two sides have created counts all increments until it expires', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'counter', ttlSeconds: 60 } })
