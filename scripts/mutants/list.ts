@@ -762,6 +762,16 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('extensions/data-types/edits.ts', "if (isLateCopy) return { type: 'retry-too-old' }", '')],
   },
   {
+    name: 'counter-floors-expire',
+    guarantee: 'G20',
+    edits: [edit('extensions/data-types/model/counter.ts', ': inheritingFloors(counter, expired)', ': counter')],
+  },
+  {
+    name: 'join-outlives-delete',
+    guarantee: 'G20',
+    edits: [edit('core/causality/key-state.ts', 'isJoinOfSuperseded(version, held, known)', 'false')],
+  },
+  {
     name: 'increment-goes-to-second-primary',
     guarantee: 'G20',
     needs: heldUpWrite,

@@ -19,6 +19,8 @@ export const NAMED_TESTS: Readonly<Record<string, string>> = {
   'waiting-removal-is-unguarded': `${SCENARIOS}/members/late-removals.test.ts`,
   'late-removal-skips-its-member': `${SCENARIOS}/members/late-removals.test.ts`,
   'purge-precedes-its-watermarks': `${SCENARIOS}/damage/restored-volumes.test.ts`,
+  'counter-floors-expire': `${SCENARIOS}/data-types/counter-floors.test.ts`,
+  'join-outlives-delete': `${SCENARIOS}/data-types/renewals.test.ts`,
   'removals-expire': `${SCENARIOS}/data-types/expired-removals.test.ts`,
   'verdict-is-not-stored': `${SCENARIOS}/damage/old-copies.test.ts`,
   'verdict-is-not-told': `${SCENARIOS}/damage/old-copies.test.ts`,
