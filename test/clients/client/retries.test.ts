@@ -7,6 +7,7 @@ import {
   type Bucket,
   type Client,
   type ClientOptions,
+  connect,
   createClient,
   StorageFullError,
   TimeoutError,
@@ -26,6 +27,13 @@ function open(nodes: StubNode | StubNode[], options: ClientOptions = {}): Client
 
 const bucketAt = (nodes: StubNode | StubNode[], options?: ClientOptions): Bucket<unknown> =>
   open(nodes, options).bucket('b')
+/** The client finds out that the node is its cluster's only member, so it has no other one to ask. */
+async function bucketAtLone(node: StubNode): Promise<Bucket<unknown>> {
+  node.members = [{ name: 'lone', status: 'self' }]
+  const db = await connect(node.url, { timeout: '50s', ...transport() })
+  onTestFinished(() => db.close())
+  return db.bucket('b')
+}
 const sent = ({ received }: StubNode): string[] =>
   received.map(({ method, headers }) => `${method} ${String(headers['quorate-context'] ?? 'none')}`)
 const until = async (condition: () => boolean): Promise<void> => {
@@ -64,7 +72,7 @@ describe('contexts', () => {
     'a remembered context that is refused is forgotten, but a given one is not',
     async (refusal) => {
       const node = await stubNode(({ headers }) => (headers['quorate-context'] ? refusal : success(200, 'c1', 1)))
-      const bucket = bucketAt(node)
+      const bucket = await bucketAtLone(node)
       await bucket.get('k')
       expect(await bucket.get('k')).toBe(1)
       expect(sent(node)).toEqual(['GET none', 'GET c1', 'GET none'])
@@ -75,7 +83,7 @@ describe('contexts', () => {
 
   test('a set falls back to the last context when its read has no quorum', async () => {
     const node = await stubNode(success(200, 'c1', 1), noReadQuorum, success(204, 'c2'))
-    const bucket = bucketAt(node)
+    const bucket = await bucketAtLone(node)
     await bucket.get('k')
     await bucket.set('k', 2)
     expect(sent(node)).toEqual(['GET none', 'PUT latest', 'PUT c1'])
