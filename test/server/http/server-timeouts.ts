@@ -53,7 +53,9 @@ export function deferRequestTimeouts(): void {
       let timeoutMs = server[name]
       Object.defineProperty(server, name, {
         get: () => (isAllRead() ? timeoutMs : 0),
-        set: (ms: number) => (timeoutMs = ms),
+        set(ms: number) {
+          timeoutMs = ms
+        },
       })
     }
   }

@@ -69,7 +69,8 @@ async function counts(): Promise<Record<keyof typeof SERIES, number>> {
 async function stallsDuring(work: () => Promise<unknown>): Promise<boolean> {
   const statsOfNodes = () => Promise.all(cluster.nodes.map((node) => cluster.json<Stats>(node, '/v1/stats')))
   const stallMs = await longestStallMs(statsOfNodes, work)
-  if (stallMs >= STALL_MS) console.warn(`A process stalled for ${Math.round(stallMs)} ms, so this work is not judged.`)
+  if (stallMs >= STALL_MS)
+    process.emitWarning(`A process stalled for ${Math.round(stallMs)} ms, so this work is not judged.`)
   return stallMs >= STALL_MS
 }
 
