@@ -1,9 +1,7 @@
 // Random walks, which reach far beyond the depth of the exhaustive search. A walk that breaks a rule is shortened.
 
 import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
-import { type Counterexample, type SearchOptions, type SearchResult, Stepper, type Visit } from './search.ts'
-import type { Setup } from './state.ts'
-import { type Step, stepsAfter } from './steps.ts'
+import type { Counterexample, SearchOptions, SearchResult, Step, Stepper, Visit } from './search.ts'
 
 export interface WalkOptions extends SearchOptions {
   readonly walks: number
@@ -12,31 +10,30 @@ export interface WalkOptions extends SearchOptions {
 }
 
 /** Throws a `RangeError` if one of the first steps is impossible. */
-export async function walkAtRandom(setup: Setup, options: WalkOptions): Promise<SearchResult> {
-  const stepper = new Stepper(setup, options)
+export async function walkAtRandom(stepper: Stepper, options: WalkOptions): Promise<SearchResult> {
   let states = 0
   for (let seed = options.seed; seed < options.seed + options.walks; seed++) {
     if (options.isInShare?.(seed) === false) continue
-    const end = await walk(stepper, new SeededRandom(`walk ${seed}`), options.stepsMax)
+    const end = await walk(stepper, new SeededRandom(`walk ${seed}`), options)
     states += end.steps.length
     if ('rule' in end) return { states, counterexample: await shortened(stepper, end) }
   }
   return { states, counterexample: null }
 }
 
-async function walk(stepper: Stepper, random: SeededRandom, stepsMax: number): Promise<Visit | Counterexample> {
+async function walk(stepper: Stepper, random: SeededRandom, { first, stepsMax }: SearchOptions): Promise<Visit | Counterexample> {
   const seen = new Map<string, number>()
-  let at = await stepper.begin(seen)
+  let at = await stepper.begin(first, seen)
   while (!('rule' in at) && at.steps.length < stepsMax) {
     let next: Visit | Counterexample | null = null
-    for (const step of inRandomOrder(stepsAfter(at.state), random)) next ??= await stepper.take(at, step, seen)
+    for (const step of inRandomOrder(stepper.stepsAfter(at), random)) next ??= await stepper.take(at, step, seen)
     if (next === null) break
     at = next
   }
   return at
 }
 
-/** Most steps are commands, so the kind is drawn first. Otherwise few changes would make progress. */
+/** Most steps are of one kind, so the kind is drawn first. Otherwise little would make progress. */
 function inRandomOrder(steps: readonly Step[], random: SeededRandom): Step[] {
   const byKind = Map.groupBy(steps, ({ kind }) => kind)
   return random.shuffle([...byKind.values()]).flatMap((alike) => random.shuffle(alike))

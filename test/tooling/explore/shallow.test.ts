@@ -1,8 +1,14 @@
 // A shallow search of the explorer of membership. `npm run test:release` runs a deep one.
 
 import { expect, test } from 'vitest'
+import type { Setup } from '../../../scripts/explore/membership/state.ts'
+import { type MembershipOptions, MembershipStepper } from '../../../scripts/explore/membership/stepper.ts'
 import { search } from '../../../scripts/explore/search.ts'
 import { walkAtRandom } from '../../../scripts/explore/walks.ts'
+
+function stepperOf(setup: Setup, options: Partial<MembershipOptions>): MembershipStepper {
+  return new MembershipStepper(setup, { commandsMax: 2, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {}, ...options })
+}
 
 test.for([
   [3, 'quorum', 3],
@@ -12,8 +18,7 @@ test.for([
   'no sequence breaks a rule with %i members and w=%s in %i steps',
   { timeout: 180_000 },
   async ([members, w, stepsMax]) => {
-    const options = { first: [], stepsMax, commandsMax: 2, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
-    const { states, counterexample } = await search({ members, w, disks: 1 }, options)
+    const { states, counterexample } = await search(stepperOf({ members, w, disks: 1 }, {}), { first: [], stepsMax })
     expect(counterexample).toBeNull()
     expect(states).toBeGreaterThan(500)
   },
@@ -23,9 +28,8 @@ test.for([
   [3, 'one'],
   [5, 'quorum'],
 ] as const)('no random walk breaks a rule with %i members and w=%s', { timeout: 180_000 }, async ([members, w]) => {
-  const options = { first: [], stepsMax: 24, commandsMax: Infinity, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
-  const setup = { members, w, disks: 1 }
-  const { states, counterexample } = await walkAtRandom(setup, { ...options, walks: 15, seed: 1 })
+  const stepper = stepperOf({ members, w, disks: 1 }, { commandsMax: Infinity })
+  const { states, counterexample } = await walkAtRandom(stepper, { first: [], stepsMax: 24, walks: 15, seed: 1 })
   expect(counterexample).toBeNull()
   expect(states).toBeGreaterThan(300)
 })
@@ -38,8 +42,8 @@ test('a member counts as asked to go if only one that is being removed has store
     'replace c --with x --force, through b',
     'c returns',
   ]
-  const options = { first, stepsMax: 1, commandsMax: 3, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
-  const { counterexample } = await search({ members: 3, w: 'quorum', disks: 0 }, options)
+  const stepper = stepperOf({ members: 3, w: 'quorum', disks: 0 }, { commandsMax: 3 })
+  const { counterexample } = await search(stepper, { first, stepsMax: 1 })
   expect(counterexample).toBeNull()
 })
 
@@ -48,9 +52,9 @@ test('the shares of a search and of its walks together reach the tables of the w
   const tablesOf = async (isInShare: (index: number) => boolean): Promise<Set<string>> => {
     const tables = new Set<string>()
     const checkTable = ({ revision }: { revision: string }): void => void tables.add(revision)
-    const options = { first: [], stepsMax: 2, commandsMax: 2, rules: [1], checkTable, isInShare }
-    await search(setup, options)
-    await walkAtRandom(setup, { ...options, stepsMax: 8, walks: 4, seed: 1 })
+    const options = { first: [], stepsMax: 2, isInShare }
+    await search(stepperOf(setup, { rules: [1], checkTable }), options)
+    await walkAtRandom(stepperOf(setup, { rules: [1], checkTable }), { ...options, stepsMax: 8, walks: 4, seed: 1 })
     return tables
   }
   const whole = await tablesOf(() => true)

@@ -1,12 +1,12 @@
 // Tracks the copies of strict writes. After every step, clients make every write that the quorums allow, each on as few
 // replicas as will acknowledge it. So no step is spent on writing, and no unlucky write is missed.
 
-import { isRemovalDisputed } from '../../src/core/removal/disputes.ts'
-import type { MemberTable } from '../../src/core/membership/member-table.ts'
-import { effectiveQuorum } from '../../src/core/quorum/level.ts'
-import { type PartitionId, partitionId } from '../../src/core/ring/partition.ts'
-import type { Ring } from '../../src/core/ring/ring.ts'
-import { ringOf } from '../../src/dynamo/cluster/members/membership.ts'
+import { isRemovalDisputed } from '../../../src/core/removal/disputes.ts'
+import type { MemberTable } from '../../../src/core/membership/member-table.ts'
+import { effectiveQuorum } from '../../../src/core/quorum/level.ts'
+import { type PartitionId, partitionId } from '../../../src/core/ring/partition.ts'
+import type { Ring } from '../../../src/core/ring/ring.ts'
+import { ringOf } from '../../../src/dynamo/cluster/members/membership.ts'
 import { bitsOf, bucketWith, namesIn, type Node, PARTITIONS, type State, type Write } from './state.ts'
 
 const { n: N } = bucketWith('quorum')

@@ -2,10 +2,10 @@
 // what the rules must remember of the past.
 
 import { hash } from 'node:crypto'
-import { type BucketSettings, DEFAULT_BUCKET, type Level } from '../../src/core/membership/bucket-settings.ts'
-import type { Identity } from '../../src/core/membership/identity.ts'
-import { MemberTable } from '../../src/core/membership/member-table.ts'
-import { RemovalNotes } from '../../src/core/removal/notes.ts'
+import { type BucketSettings, DEFAULT_BUCKET, type Level } from '../../../src/core/membership/bucket-settings.ts'
+import type { Identity } from '../../../src/core/membership/identity.ts'
+import { MemberTable } from '../../../src/core/membership/member-table.ts'
+import { RemovalNotes } from '../../../src/core/removal/notes.ts'
 
 export const PARTITIONS = 8
 const INITIAL_NAMES: readonly string[] = ['a', 'b', 'c', 'd', 'e', 'f']

@@ -2,8 +2,8 @@
 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type { MemberTable } from '../../src/core/membership/member-table.ts'
-import { checkOut } from '../release/checkout.ts'
+import type { MemberTable } from '../../../src/core/membership/member-table.ts'
+import { checkOut } from '../../release/checkout.ts'
 import { BrokenRule } from './state.ts'
 
 export type TableCheck = (table: MemberTable) => void

@@ -1,7 +1,7 @@
 // Rule 5: where no data is at risk, unforced commands get rid of the dead members and keep the live ones.
 
-import { isHeard } from '../../src/core/membership/proposals.ts'
-import { isCoverWithout } from '../../src/core/quorum/cover.ts'
+import { isHeard } from '../../../src/core/membership/proposals.ts'
+import { isCoverWithout } from '../../../src/core/quorum/cover.ts'
 import { bucketsAt, settle } from './background.ts'
 import { cancel, request } from './commands.ts'
 import type { State } from './state.ts'

@@ -1,7 +1,7 @@
 // Lists the steps that can follow a state. Members that no step has named yet differ only in their names, so a step names
 // only the first of them in each zone.
 
-import { isHeard } from '../../src/core/membership/proposals.ts'
+import { isHeard } from '../../../src/core/membership/proposals.ts'
 import { cancel, changeW, join, removeAutomatically, replace, request } from './commands.ts'
 import { loseDisk, mayLoseDisk, returnEmpty } from './disks.ts'
 import { type Node, type Side, SIDES, SPARE_NAMES, type State } from './state.ts'

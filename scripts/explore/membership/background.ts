@@ -1,29 +1,29 @@
 // What the nodes do without being asked. Gossip and the periodic checks are taken to be instant, so `settle` runs them
 // after every step. Acknowledgements and anti-entropy take time, so they are steps of their own (`syncs.ts`).
 
-import { type Change, replacementOf } from '../../src/core/membership/changes.ts'
-import { namesInRemoval, withNewsOfRemoved } from '../../src/core/removal/disputes.ts'
-import type { MemberTable } from '../../src/core/membership/member-table.ts'
-import { withOverdueRemovals } from '../../src/core/membership/proposals.ts'
-import type { Proposer } from '../../src/core/membership/proposer.ts'
-import { withReopeningStep } from '../../src/core/membership/reopening.ts'
+import { type Change, replacementOf } from '../../../src/core/membership/changes.ts'
+import { namesInRemoval, withNewsOfRemoved } from '../../../src/core/removal/disputes.ts'
+import type { MemberTable } from '../../../src/core/membership/member-table.ts'
+import { withOverdueRemovals } from '../../../src/core/membership/proposals.ts'
+import type { Proposer } from '../../../src/core/membership/proposer.ts'
+import { withReopeningStep } from '../../../src/core/membership/reopening.ts'
 import {
   dueRemovals,
   membersTakenForDead,
   withoutLeftoverRemovals,
   withReturns,
-} from '../../src/core/removal/replacements.ts'
-import type { MemberCondition } from '../../src/core/removal/prediction.ts'
-import { lowerLevel } from '../../src/core/quorum/level.ts'
+} from '../../../src/core/removal/replacements.ts'
+import type { MemberCondition } from '../../../src/core/removal/prediction.ts'
+import { lowerLevel } from '../../../src/core/quorum/level.ts'
 import {
   awaitedRemoved,
   checkRemovals,
   countsAsForced,
   type RemovalView,
   updatedNotes,
-} from '../../src/core/removal/check.ts'
-import { type GuardFacts, judge, type Decision } from '../../src/core/removal/decision.ts'
-import type { AbsenceReply } from '../../src/support/protocol/removal-messages.ts'
+} from '../../../src/core/removal/check.ts'
+import { type GuardFacts, judge, type Decision } from '../../../src/core/removal/decision.ts'
+import type { AbsenceReply } from '../../../src/support/protocol/removal-messages.ts'
 import { BrokenRule, bucketWith, type Node, SIDES, type State } from './state.ts'
 import { dropMovedCopies, ringIn } from './writes.ts'
 

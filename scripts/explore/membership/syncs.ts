@@ -1,9 +1,9 @@
 // The work that copies data: the steps of a transition, rebuilds and anti-entropy.
 
-import { cutoverWaitsFor, successorsOf } from '../../src/core/membership/cutover-rules.ts'
-import { awaitedRemoved } from '../../src/core/removal/check.ts'
-import type { PartitionId } from '../../src/core/ring/partition.ts'
-import { haveAllSynced } from '../../src/server/node/membership/survivor-sync.ts'
+import { cutoverWaitsFor, successorsOf } from '../../../src/core/membership/cutover-rules.ts'
+import { awaitedRemoved } from '../../../src/core/removal/check.ts'
+import type { PartitionId } from '../../../src/core/ring/partition.ts'
+import { haveAllSynced } from '../../../src/server/node/membership/survivor-sync.ts'
 import { absenceReplyOf, adopt, peersOf, ROUNDS_MAX, settle, viewAt } from './background.ts'
 import { BrokenRule, PARTITIONS, type State } from './state.ts'
 import { idOf, lacksWritesOf, ringIn, syncFrom } from './writes.ts'

@@ -1,7 +1,7 @@
 // Lost disks. A node dies with its disk, returns with an empty one under its old name, and then rebuilds (`syncs.ts`).
 
-import { RemovalNotes } from '../../src/core/removal/notes.ts'
-import { membersGivenUp } from '../../src/core/removal/replacements.ts'
+import { RemovalNotes } from '../../../src/core/removal/notes.ts'
+import { membersGivenUp } from '../../../src/core/removal/replacements.ts'
 import { adopt } from './background.ts'
 import { bitsOf, identityOf, type State, type Write } from './state.ts'
 import { idOf, ringIn } from './writes.ts'
