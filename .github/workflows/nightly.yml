@@ -50,6 +50,8 @@ jobs:
         step:
           - checks
           - explore-commands
+          - explore-key-steps
+          - explore-key-walks
           - explore-long
           - explore-walks
           - explore-wide

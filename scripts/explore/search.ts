@@ -1,6 +1,8 @@
 // A breadth-first search over the states of a cluster, so the first sequence that breaks a rule is a shortest one. A
 // `Stepper` supplies the states and the steps of what is explored.
 
+import type { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
+
 export interface SearchOptions {
   /** The texts of the steps with which every sequence begins. They count towards the limits. */
   readonly first: readonly string[]
@@ -23,7 +25,10 @@ export interface SearchResult {
 
 export interface Step {
   readonly text: string
-  readonly kind: string
+}
+
+export interface Order<S extends Step> {
+  sort(steps: readonly S[]): S[]
 }
 
 /** A state, and the texts of the steps that have led to it. */
@@ -33,8 +38,6 @@ export interface Visit {
 
 /** Takes steps from an initial state, and checks the rules after each. */
 export abstract class Stepper<V extends Visit = Visit, S extends Step = Step> {
-  abstract readonly start: V
-
   abstract stepsAfter(visit: V): readonly S[]
 
   /** Null if the step is impossible, or leads to a state in `seen`. */
@@ -42,6 +45,9 @@ export abstract class Stepper<V extends Visit = Visit, S extends Step = Step> {
 
   /** Takes the steps with these texts, and skips those that `take` does not. */
   abstract replay(texts: readonly string[], seen?: Map<string, number>): Promise<V | Counterexample>
+
+  /** The order in which one random walk tries its next steps. */
+  abstract orderOfWalk(random: SeededRandom): Order<S>
 
   /** Takes the first steps of every sequence. Throws a `RangeError` if one of them is impossible. */
   async begin(first: readonly string[], seen: Map<string, number>): Promise<V | Counterexample> {

@@ -1,7 +1,7 @@
 // Random walks, which reach far beyond the depth of the exhaustive search. A walk that breaks a rule is shortened.
 
 import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
-import type { Counterexample, SearchOptions, SearchResult, Step, Stepper, Visit } from './search.ts'
+import type { Counterexample, SearchOptions, SearchResult, Stepper, Visit } from './search.ts'
 
 export interface WalkOptions extends SearchOptions {
   readonly walks: number
@@ -21,22 +21,21 @@ export async function walkAtRandom(stepper: Stepper, options: WalkOptions): Prom
   return { states, counterexample: null }
 }
 
-async function walk(stepper: Stepper, random: SeededRandom, { first, stepsMax }: SearchOptions): Promise<Visit | Counterexample> {
+async function walk(
+  stepper: Stepper,
+  random: SeededRandom,
+  { first, stepsMax }: SearchOptions,
+): Promise<Visit | Counterexample> {
   const seen = new Map<string, number>()
+  const order = stepper.orderOfWalk(random)
   let at = await stepper.begin(first, seen)
   while (!('rule' in at) && at.steps.length < stepsMax) {
     let next: Visit | Counterexample | null = null
-    for (const step of inRandomOrder(stepper.stepsAfter(at), random)) next ??= await stepper.take(at, step, seen)
+    for (const step of order.sort(stepper.stepsAfter(at))) next ??= await stepper.take(at, step, seen)
     if (next === null) break
     at = next
   }
   return at
-}
-
-/** Most steps are of one kind, so the kind is drawn first. Otherwise little would make progress. */
-function inRandomOrder(steps: readonly Step[], random: SeededRandom): Step[] {
-  const byKind = Map.groupBy(steps, ({ kind }) => kind)
-  return random.shuffle([...byKind.values()]).flatMap((alike) => random.shuffle(alike))
 }
 
 /** Leaves out steps for as long as the same rule breaks. */

@@ -24,6 +24,9 @@ export interface Mutant {
   readonly edits: readonly Edit[]
 }
 
+/** What it takes to apply a mutant. */
+export type Edited = Pick<Mutant, 'name' | 'edits'>
+
 const VARIABLE = 'SIMULATED_MUTANT'
 /** The guarantees that are checked by workloads of their own. */
 const WORKLOADS: Readonly<Record<string, Workload>> = {
@@ -41,7 +44,7 @@ export const MUTANT_FLAGS: string[] = []
 export const MUTATED_SOURCES: Map<string, string> = new Map()
 
 const inherited = process.env[VARIABLE]
-if (inherited) registerMutant(JSON.parse(inherited) as Mutant)
+if (inherited) registerMutant(JSON.parse(inherited) as Edited)
 
 export function edit(file: string, find: string, replace: string): Edit {
   return { file: `src/${file}`, find, replace }
@@ -62,7 +65,7 @@ export function heldUpWrite({ seed }: SeedPlan): boolean {
 }
 
 /** The variables that apply the mutant to a new process. Throws if the mutant does not fit the sources. */
-export function mutantEnvironment(mutant: Mutant): Record<string, string> {
+export function mutantEnvironment(mutant: Edited): Record<string, string> {
   mutatedSources(mutant)
   return {
     [VARIABLE]: JSON.stringify(mutant),
@@ -71,12 +74,12 @@ export function mutantEnvironment(mutant: Mutant): Record<string, string> {
 }
 
 /** Applies the mutant to the modules that this process has not loaded yet, and to its children. */
-export function applyMutant(mutant: Mutant): void {
+export function applyMutant(mutant: Edited): void {
   Object.assign(process.env, mutantEnvironment(mutant))
   registerMutant(mutant)
 }
 
-function registerMutant(mutant: Mutant): void {
+function registerMutant(mutant: Edited): void {
   for (const [url, source] of mutatedSources(mutant)) MUTATED_SOURCES.set(url, source)
   MUTANT_FLAGS.push('--mutant', mutant.name)
   registerHooks({
@@ -88,7 +91,7 @@ function registerMutant(mutant: Mutant): void {
 }
 
 /** The text of each changed file, by its URL. */
-function mutatedSources({ name, edits }: Mutant): Map<string, string> {
+function mutatedSources({ name, edits }: Edited): Map<string, string> {
   const sources = new Map<string, string>()
   for (const { file, find, replace } of edits) {
     const url = new URL(`../../${file}`, import.meta.url)

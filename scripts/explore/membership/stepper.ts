@@ -1,6 +1,7 @@
 // Takes the steps of membership on copies of a cluster's state.
 
-import { type Counterexample, Stepper, type Visit } from '../search.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
+import { type Counterexample, type Order, Stepper, type Visit } from '../search.ts'
 import { settle } from './background.ts'
 import type { TableCheck } from './released.ts'
 import { BrokenRule, type Setup, State } from './state.ts'
@@ -22,7 +23,7 @@ interface MembershipVisit extends Visit {
 
 /** Takes steps from the initial state, and checks the rules after each. */
 export class MembershipStepper extends Stepper<MembershipVisit, Step> {
-  readonly start: MembershipVisit
+  readonly #start: MembershipVisit
   readonly #options: MembershipOptions
   readonly #withWayOut = new Set<string>()
 
@@ -30,7 +31,7 @@ export class MembershipStepper extends Stepper<MembershipVisit, Step> {
     super()
     const state = State.initial(setup, options.rules)
     writeEverywhere(state)
-    this.start = { state, steps: [], commands: 0 }
+    this.#start = { state, steps: [], commands: 0 }
     this.#options = options
   }
 
@@ -38,8 +39,18 @@ export class MembershipStepper extends Stepper<MembershipVisit, Step> {
     return stepsAfter(state)
   }
 
+  /** Most steps are commands, so the kind is drawn first. Otherwise few changes would make progress. */
+  orderOfWalk(random: SeededRandom): Order<Step> {
+    const kindsOf = (steps: readonly Step[]): Step[][] => [...Map.groupBy(steps, ({ kind }) => kind).values()]
+    return { sort: (steps) => random.shuffle(kindsOf(steps)).flatMap((alike) => random.shuffle(alike)) }
+  }
+
   /** `seen` has the fewest commands that have led to each state. */
-  async take(from: MembershipVisit, step: Step, seen: Map<string, number>): Promise<MembershipVisit | Counterexample | null> {
+  async take(
+    from: MembershipVisit,
+    step: Step,
+    seen: Map<string, number>,
+  ): Promise<MembershipVisit | Counterexample | null> {
     const { commandsMax, rules, checkTable } = this.#options
     const commands = from.commands + Number(step.kind === 'command')
     if (commands > commandsMax) return null
@@ -62,8 +73,11 @@ export class MembershipStepper extends Stepper<MembershipVisit, Step> {
     }
   }
 
-  async replay(texts: readonly string[], seen: Map<string, number> = new Map()): Promise<MembershipVisit | Counterexample> {
-    let visit = this.start
+  async replay(
+    texts: readonly string[],
+    seen: Map<string, number> = new Map(),
+  ): Promise<MembershipVisit | Counterexample> {
+    let visit = this.#start
     seen.set(visit.state.key(), 0)
     for (const text of texts) {
       const step = stepsAfter(visit.state).find((one) => one.text === text)

@@ -5,15 +5,19 @@ import { expect, test } from 'vitest'
 import { MUTANTS } from '../../../scripts/mutants/list.ts'
 import { MEMBERSHIP_MUTANTS } from '../../../scripts/mutants/membership.ts'
 import { NAMED_TESTS } from '../../../scripts/mutants/named-tests.ts'
+import { ONE_KEY_MUTANTS } from '../../../scripts/mutants/one-key.ts'
 import { PARTITION_MUTANTS, propertyFor } from '../../../scripts/mutants/partitions.ts'
 import { NAMED_MUTANTS, shareOf } from '../../../scripts/mutants/selection.ts'
 import { WITHOUT_FSYNC } from '../../../scripts/torture/scenarios/without-fsync.ts'
 import { PROPERTIES } from '../../partitions/properties.ts'
 
-test.each([...NAMED_MUTANTS, ...MEMBERSHIP_MUTANTS, WITHOUT_FSYNC])('$name still fits the sources', ({ edits }) => {
-  for (const { file, find } of edits)
-    expect(readFileSync(file, 'utf8').split(find).length - 1, `${file}: ${find}`).toBe(1)
-})
+test.each([...NAMED_MUTANTS, ...MEMBERSHIP_MUTANTS, ...ONE_KEY_MUTANTS, WITHOUT_FSYNC])(
+  '$name still fits the sources',
+  ({ edits }) => {
+    for (const { file, find } of edits)
+      expect(readFileSync(file, 'utf8').split(find).length - 1, `${file}: ${find}`).toBe(1)
+  },
+)
 
 test.for(Object.entries(NAMED_TESTS))('the mutant %s and its named test exist', ([name, file]) => {
   expect(MUTANTS.map((mutant) => mutant.name)).toContain(name)
