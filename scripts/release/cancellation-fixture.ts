@@ -25,7 +25,11 @@ export async function recordCancellationFixture(main: string, folder: string): P
   await cluster.whole()
   await cluster.setDistance(ROUND_TRIP_MS)
   const failing = cluster.http.tryCall(stranded.url, 'PUT', CONTESTED_PATH, { headers, body: FAILED })
-  await until(`${stranded.name} has stored its write`, async () => (await storageStats(cluster, 0)).keys > 0, WITHIN_MS)
+  // A replica shows a value only once it is durable.
+  const isStored = async (): Promise<boolean> =>
+    (await cluster.http.call(stranded.url, 'GET', CONTESTED_PATH, { headers: { 'quorate-r': '1' } })).status === 200
+  await until(`${stranded.name} has the key`, async () => (await storageStats(cluster, 0)).keys > 0, WITHIN_MS)
+  await until(`${stranded.name} has stored its write`, isStored, WITHIN_MS)
   await stranded.kill()
   await failing
   await cluster.call(other, 'PUT', CONTESTED_PATH, { headers, body: PASSED })
