@@ -26,7 +26,7 @@ import {
 } from './model/collection.ts'
 import { COUNTER, type Counter, inheritingFloors, keptFromMsOf, valueOf } from './model/counter.ts'
 import type { DataType } from './model/data-type.ts'
-import { floorsIn } from './model/floors.ts'
+import { floorsIn, isBareFloor } from './model/floors.ts'
 import {
   add,
   attemptsWith,
@@ -131,7 +131,8 @@ export function incrementing(
     renewsExpiry: false,
     removesFrom: () => false,
     windowOf: ({ added }) => {
-      const timesMs = added.attempts.filter(({ isDuplicate }) => !isDuplicate).map(({ atMs }) => atMs)
+      // A bare floor is from before an expiry, and would pass for proof that there has been none.
+      const timesMs = added.attempts.filter((one) => !one.isDuplicate && !isBareFloor(one)).map(({ atMs }) => atMs)
       return { timesMs, lengthMax: INCREMENTS_REMEMBERED, forgottenUpToMs: added.forgottenUpToMs, endsWithValue: true }
     },
     recall: ({ added }, write) => {

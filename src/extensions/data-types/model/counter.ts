@@ -28,10 +28,10 @@ function wasDeleted({ deleted: { base, shares } }: Counter): boolean {
 }
 
 /**
- * The time from which a counter's state must be kept for a day, even if it expires: that of its latest DELETE or of the
- * latest floor below which it has dropped attempts. 1 if the state is needed only until it can be purged, because another
- * primary may drop attempts below its floors. 0 if nothing must outlive the expiry. `earlierMs` is the same for the
- * versions that the state replaces.
+ * Decides how long a counter's state outlives its expiry. `earlierMs` is the result for the versions that it replaces.
+ * - A time keeps the state for a day from then. It is that of the latest DELETE, or of the latest dropped attempts.
+ * - 1 keeps it until it can be purged, because another primary may be dropping the attempts below its floors.
+ * - 0 keeps nothing.
  */
 export function keptFromMsOf(counter: Counter, earlierMs: number): number {
   const { attempts } = counter.added

@@ -69,6 +69,10 @@ export function bareFloors(attempts: readonly IncrementAttempt[]): IncrementAtte
   })
 }
 
+export function isBareFloor({ token, write }: IncrementAttempt): boolean {
+  return token === write?.client
+}
+
 /** The time of the latest settled floor, or 0 if there is none. */
 export function settledAtMsOf(attempts: readonly IncrementAttempt[]): number {
   return attempts.reduce((latest, { isFloorSettled, atMs }) => (isFloorSettled ? Math.max(latest, atMs) : latest), 0)

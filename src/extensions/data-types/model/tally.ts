@@ -13,7 +13,7 @@ import { IDEMPOTENCY_WINDOW_MS } from '../../../core/at-most-once/tokens.ts'
 import { NONE_RETIRED } from '../../../core/causality/actor.ts'
 import { type Actor, compareDots, type Dot } from '../../../core/causality/dot.ts'
 import type { WriteNumber } from '../../../core/at-most-once/write-number.ts'
-import { bareFloors, withFloorsSettled, withoutSettled } from './floors.ts'
+import { bareFloors, isBareFloor, withFloorsSettled, withoutSettled } from './floors.ts'
 import type { IncrementAttempt } from './increment-attempt.ts'
 
 /** How many idempotent increments a counter remembers. */
@@ -209,7 +209,7 @@ function withDuplicatesMarked(attempts: readonly IncrementAttempt[]): readonly I
   const firsts = new Map<string, IncrementAttempt>()
   return attempts.map((attempt) => {
     // The bare floors of one client share a token, and none may be dropped as the duplicate of a lower one.
-    if (attempt.isDuplicate || attempt.token === attempt.write?.client) return attempt
+    if (attempt.isDuplicate || isBareFloor(attempt)) return attempt
     const first = firsts.get(attempt.token)
     if (first?.amount === attempt.amount && isRecent(first, attempt.atMs)) return { ...attempt, isDuplicate: true }
     firsts.set(attempt.token, attempt)
