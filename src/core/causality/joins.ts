@@ -6,6 +6,7 @@
 // write has missed one of them, the join stays, as that version would have.
 
 import { type Dot, formatDot, parseDot, sameDot } from './dot.ts'
+import { isExpiryMarker } from './expiry-marker.ts'
 import type { Content, Version } from './version.ts'
 
 /** Clients' metadata names are in lower case, so no client's value can be mistaken for a join. */
@@ -39,7 +40,7 @@ export function isJoinOfSuperseded(
   others: readonly Version[],
   known: { has(dot: Dot): boolean },
 ): boolean {
-  if (!isJoin(version) || others.length === 0 || others.some(isJoin)) return false
+  if (!isJoin(version) || others.length === 0 || others.some(mayBeJoin)) return false
   const isSuperseded = (dot: Dot): boolean => known.has(dot) && !others.some((other) => sameDot(other.dot, dot))
   return joinedIn(version).every(
     ({ dot, origins }) => isSuperseded(dot) || (origins.length > 0 && origins.every(isSuperseded)),
@@ -48,6 +49,11 @@ export function isJoinOfSuperseded(
 
 function isJoin({ content }: Version): boolean {
   return content?.meta.at(-1)?.[0] === JOIN_META_NAME
+}
+
+/** An expiry marker no longer tells whether its version was a join. */
+function mayBeJoin(version: Version): boolean {
+  return isJoin(version) || isExpiryMarker(version)
 }
 
 function originsOf(version: Version): readonly Dot[] {

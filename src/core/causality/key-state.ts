@@ -132,7 +132,10 @@ function mergeLastWriterWins(
   return { versions, tokenTombstones: uniteTokenTombstones(dead, tokenTombstonesOf(superseded, false)) }
 }
 
-/** The union of two key states. Commutative, associative and idempotent. */
+/**
+ * The union of two key states. Commutative, associative and idempotent, except that the order of merges may decide whether
+ * a redundant join stays. Replicas still converge, because one that has dropped a join removes it from the others.
+ */
 export function mergeKeyStates(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
   const { versions, tokenTombstones } = mergeVersions(
     a.versions,

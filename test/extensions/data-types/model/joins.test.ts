@@ -3,6 +3,7 @@
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { DELETED_AT_MS } from '../../../../src/core/causality/expiry.ts'
+import { expiryMarkerOf } from '../../../../src/core/causality/expiry-marker.ts'
 import { asJoinOf } from '../../../../src/core/causality/joins.ts'
 import {
   EMPTY_KEY_STATE,
@@ -69,4 +70,14 @@ test('joins neither add nor lose an element, and keep no key alive against a DEL
     { numRuns: 1500 },
   )
   expect(deletedDespiteJoins).toBeGreaterThan(20)
+})
+
+test('two joins of the same siblings do not remove each other, even after one has become an expiry marker', () => {
+  const step = (type: Step['type'], at: number): Step => ({ type, at, from: at })
+  const siblings = merged(written(EMPTY_KEY_STATE, step('add', 0), 1), written(EMPTY_KEY_STATE, step('add', 1), 2))
+  const first = written(siblings, step('join', 0), 3)
+  const second = written(siblings, step('join', 1), 4)
+  expect(merged(first, second).versions).toHaveLength(2)
+  const expired = { ...first, versions: first.versions.map((version) => expiryMarkerOf(version)) }
+  expect(merged(expired, second).versions).toHaveLength(2)
 })
