@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { type Client, connect } from '../../../src/clients/client/index.ts'
 import { Backlog } from '../../../src/clients/client/routing/backlog.ts'
 import { Endpoint } from '../../../src/clients/client/routing/endpoint.ts'
+import { clock } from '../../../src/clients/client/time.ts'
 import { type Fence, parseFence } from '../../../src/core/at-most-once/fence.ts'
 import { type Answer, problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
 
@@ -44,6 +45,20 @@ test('an atomic write names its generation, and claims an age that a key can cov
   expect(node.received).toMatchObject([{ headers: { 'quorate-hedge-generation': '4', 'quorate-retry-age': '240000' } }])
 })
 
+test.for([
+  ['counter', 'delete'],
+  ['lww', 'touch'],
+] as const)(
+  'in a %s bucket, the retry of a %s waits for the deadline of an attempt that was given up',
+  async ([conflict, op]) => {
+    const { db, node } = await behindBalancer({ conflict }, GATEWAY_TIMEOUT, STORED)
+    const bucket = db.bucket('b', { timeout: '3s' })
+    await (op === 'delete' ? bucket.delete('k') : bucket.touch('k', '1h'))
+    const [first, retry] = node.received
+    expect(clock.originMs + retry!.at).toBeGreaterThan(Number(first!.headers['quorate-deadline']) - 5)
+  },
+)
+
 test('a `set` asks through the balancer again before it does without a read quorum', async () => {
   const cutOff = problem(503, 'quorum-not-met', { operation: 'read', outcome: 'not-applied' })
   const { db, node } = await behindBalancer({}, cutOff, cutOff, cutOff, STORED)
@@ -55,6 +70,8 @@ test('a `set` asks through the balancer again before it does without a read quor
 test('the first large upload gets the time that a narrow link needs, and later ones what it has taken', () => {
   const only = new Endpoint('http://a', true, {})
   const backlog = new Backlog({ endpoints: [only] })
+  backlog.valueBytes = 60_000
+  expect(backlog.uploadMs(only)).toBe(120)
   backlog.valueBytes = 1_000_000
   expect(backlog.uploadMs(only)).toBe(16_000)
   backlog.noteResult(only, { ok: true } as never, 1_000_000, 10)

@@ -34,6 +34,8 @@ export const MARGIN_MS = 10
  */
 const RESERVE_SHARE = 1 / 20
 const RESERVE_MS_MAX = 250
+/** The status with which a proxy gives up on a node that may still have the request. */
+const GATEWAY_TIMEOUT = 504
 /** The answers with which a 503 describes a replica that is away. */
 const ABSENT: readonly unknown[] = ['unreachable', 'failed', 'filling', 'refused:not-serving']
 
@@ -117,7 +119,7 @@ export interface Rules {
   /** Set for a write of one key. No other write is abandoned. */
   readonly guard?: Pick<
     WriteGuard,
-    'fenced' | 'mayBeAbandoned' | 'isRemembered' | 'isConditional' | 'patienceMs'
+    'fenced' | 'mayBeAbandoned' | 'isRemembered' | 'isConditional' | 'reliesOnDeadline' | 'patienceMs'
   > | null
   /** How long an address must have been silent before a read leaves it. A write's guard has its own. */
   readonly patienceMs?: number
@@ -163,6 +165,9 @@ export class Attempts<Address, T> {
   #isLast = false
   #attemptMsMax = ATTEMPT_MS_MAX
   #uploadedAt = 0
+  /** When the deadline of the latest attempt passes, and that of an attempt which its retry must not overtake. */
+  #lapsesAt = 0
+  #retriesAt = 0
   /** The longest `Retry-After` of this round. */
   #retryAfterMs = 0
   #backoffs = 0
@@ -213,8 +218,9 @@ export class Attempts<Address, T> {
 
   /** Whether this failure of the open attempt should keep all calls away from its address. */
   opensBreaker(failure: Failure): boolean {
-    if (failure.code !== 'timeout' || !this.#isLast) return isFaultOfAddress(failure)
-    return this.#attemptMs >= SILENCE_MS_MIN && this.#addresses.endpoints.length > 1
+    if (failure.code !== 'timeout') return isFaultOfAddress(failure)
+    if (this.#addresses.endpoints.length === 1) return false
+    return this.#isLast ? this.#attemptMs >= SILENCE_MS_MIN : isFaultOfAddress(failure)
   }
 
   /** The request begins, or a wait has ended. */
@@ -223,7 +229,7 @@ export class Attempts<Address, T> {
     if (this.#call.stopped !== null) return this.onError(this.#call.stopped)
     if (this.#call.failsFast && this.#addresses.areDown(this.#inOutage, now))
       return this.onError(this.#call.exhausted())
-    const waitMs = this.fenced?.waitMs(now) ?? 0
+    const waitMs = Math.max(this.fenced?.waitMs(now) ?? 0, this.#retriesAt - now)
     if (waitMs > 0) return { type: 'pause', ms: Math.ceil(waitMs) }
     const address = this.#addresses.choose(this.#rules.route, this.tried, now)
     if (address === null) return this.#endRound(now)
@@ -233,14 +239,17 @@ export class Attempts<Address, T> {
     if (needsReserve && leftMs < this.reserveMs)
       return this.onError(this.#attemptMs === 0 ? this.#call.timedOut() : this.#call.exhausted())
     const shareMs = Math.min(this.#attemptMsMax, Math.max(ATTEMPT_MS_MIN, this.#call.timeoutMs / 3))
-    this.#isLast = this.#addresses.endpoints.length === 1 || leftMs <= shareMs
+    // With one address an attempt gets all the time, unless a retry would have to wait for its deadline.
+    const takesAll = this.#addresses.endpoints.length === 1 && this.#rules.guard?.reliesOnDeadline !== true
+    this.#isLast = takesAll || leftMs <= shareMs
     this.#attemptMs = Math.max(1, Math.ceil(this.#isLast ? leftMs : shareMs))
     this.#state = 'queued'
     return { type: 'send', address, timeoutMs: this.#attemptMs }
   }
 
-  /** The attempt leaves. Until `uploadedAt`, it may still be on the client's own link. */
-  onSent(uploadedAt: number): void {
+  /** The attempt leaves. Until `uploadedAt`, it may still be on the client's own link. At `lapsesAt` its deadline passes. */
+  onSent(uploadedAt: number, lapsesAt: number = uploadedAt + this.#attemptMs): void {
+    this.#lapsesAt = lapsesAt
     this.#state = 'sent'
     this.#uploadedAt = uploadedAt
   }
@@ -311,7 +320,8 @@ export class Attempts<Address, T> {
   }
 
   /** Records what holds whichever step follows. */
-  #noteFailure(address: Address, { code, outcome }: Failure): void {
+  #noteFailure(address: Address, { code, outcome, status }: Failure): void {
+    if (status === GATEWAY_TIMEOUT && this.#rules.guard?.reliesOnDeadline === true) this.#retriesAt = this.#lapsesAt
     if (outcome === 'unknown') {
       this.#isInDoubt = this.#rules.isWrite
       if (this.#abandoned === 'latest') this.#abandoned = 'overtaken'

@@ -113,6 +113,13 @@ export class WriteGuard {
     return hasCondition(this.#operation) && !this.#isAtomic
   }
 
+  /** Whether only its deadline keeps a late attempt from a newer value, because no fence or remembered key covers it. */
+  get reliesOnDeadline(): boolean {
+    const { op, ifMatch, leaseToken } = this.#operation
+    if (this.#isAtomic || leaseToken !== undefined || (ifMatch !== undefined && ifMatch !== '*')) return false
+    return op === 'touch' || (op === 'delete' && this.#facts?.settings?.keepsVersions === false)
+  }
+
   /** A bucket that becomes atomic on its first write does not show that mode in its settings until then. */
   get #isAtomic(): boolean {
     return this.#operation.expectConflict === 'atomic' || this.#facts?.settings?.isAtomic === true

@@ -35,7 +35,7 @@ export class Backlog {
 
   /** How long the values may need to cross the link. */
   uploadMs(endpoint: Endpoint): number {
-    return this.valueBytes / (BANDWIDTH_SHARE * this.#bandwidthOf(endpoint))
+    return this.valueBytes / (BANDWIDTH_SHARE * this.#bandwidthOf(endpoint, this.valueBytes))
   }
 
   /** How long a request may take to start, if `writes` are in flight to its node. */
@@ -49,10 +49,11 @@ export class Backlog {
   noteResult(endpoint: Endpoint, result: Result, bytes: number, ms: number): void {
     const isProof = bytes >= PROOF_BYTES_MIN
     if (result.ok) {
-      if (isProof) this.#learn(endpoint, Math.max(bytes / ms, this.#bandwidthOf(endpoint)))
+      if (isProof) this.#learn(endpoint, Math.max(bytes / ms, this.#bandwidthOf(endpoint, bytes)))
     } else if (result.code === 'outside-fence' || result.code === 'timeout') {
+      if (!isProof && !this.#bytesPerMs.has(endpoint)) return
       const shown = isProof ? Math.max(bytes / ms, BYTES_PER_MS_MIN) : BYTES_PER_MS_ASSUMED
-      this.#learn(endpoint, Math.min(shown, this.#bandwidthOf(endpoint)))
+      this.#learn(endpoint, Math.min(shown, this.#bandwidthOf(endpoint, bytes)))
     }
   }
 
@@ -61,9 +62,13 @@ export class Backlog {
     this.#untriedBytesPerMs = Math.min(bytesPerMs, BYTES_PER_MS_ASSUMED)
   }
 
-  /** With one address, no attempt is abandoned. A low guess then delays nothing, and a high one wastes an upload. */
-  #bandwidthOf(endpoint: Endpoint): number {
-    const guess = this.#topology.endpoints.length === 1 ? BYTES_PER_MS_MIN : this.#untriedBytesPerMs
+  /**
+   * A guess that is too high wastes an upload, and one that is too low delays the retry after a failure. With several
+   * addresses, it also keeps the write at a silent node. So only the first large upload to a sole address gets the lowest.
+   */
+  #bandwidthOf(endpoint: Endpoint, bytes: number): number {
+    const isCautious = this.#topology.endpoints.length === 1 && bytes >= PROOF_BYTES_MIN
+    const guess = isCautious ? BYTES_PER_MS_MIN : this.#untriedBytesPerMs
     return this.#bytesPerMs.get(endpoint) ?? guess
   }
 }
