@@ -18,8 +18,8 @@ const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   [/PUT the merged value with .*/, 'Keep one of them, or merge them'],
   [/ \(DELETE \/v1\/buckets\/.*\)/, ''],
   [/^the request expects conflict=.*/, 'The bucket was deleted or has another mode now, so nothing was written'],
-  [/fail over with: quorate bucket .* standby=false/, `${FAIL_OVER} to fail over`],
-  [/have quotaBytes raised|raise the quota with "quorate bucket .* quotaBytes=SIZE"/, RAISE_QUOTA],
+  [/fail over with:.* standby=false/, `${FAIL_OVER} to fail over`],
+  [/have quotaBytes raised|raise the quota with ".* quotaBytes=SIZE"/, RAISE_QUOTA],
   [/"quorate bucket --all"(?= shows)/, 'the Data screen'],
   // `api/retries.ts` makes a retry safe.
   [/, so a retry may apply it twice[^.]*/, ''],
