@@ -59,6 +59,10 @@ export class Scopes {
   }
 }
 
+export function matchesGlob(glob: string, name: string): boolean {
+  return matches(glob.split('*'), name)
+}
+
 /** Takes the first occurrence of each inner part, which is always the best choice, so it never backtracks. */
 function matches(glob: Glob, name: string): boolean {
   const first = glob[0] ?? ''

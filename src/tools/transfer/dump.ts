@@ -14,7 +14,7 @@ import type { Position } from './dump/position.ts'
 import { incomplete, report } from './dump/report.ts'
 import { type DumpOptions, isSalvage, type DumpRun, snapshotPolicyOf } from './dump/run.ts'
 import { SnapshotKeeper } from './dump/snapshot.ts'
-import { refuseUnknownBuckets } from './dump/unknown-bucket.ts'
+import { refuseUnknownBuckets, requiringMatches } from './dump/unknown-bucket.ts'
 import { type Environment, NO_PROGRESS } from './environment.ts'
 import { openOutput } from './output.ts'
 import { openBackup } from './source.ts'
@@ -83,14 +83,15 @@ async function copyAllOrDifference(request: Request, env: Environment): Promise<
 }
 
 async function copy(request: Request, env: Environment): Promise<void> {
-  const { destination, layout, options } = request
+  const { destination, options } = request
+  const layout = requiringMatches(request.layout, options, env.warn)
   await using connection = await env.connect()
   connection.hasLowPriority = true
   if (layout.base !== undefined) refuseForeignBase(layout.base, connection.clusterId)
   if (destination.type === 'file') await refuseUnknownBuckets(destination.path, { ...request, connection })
   await using output = await openOutput(destination, layout.job(connection.clusterId), options.resume === true, env)
   await using keeper = new SnapshotKeeper(connection)
-  const run: DumpRun = { ...request, connection, output, keeper, stopwatch: new Stopwatch(), env }
+  const run: DumpRun = { ...request, layout, connection, output, keeper, stopwatch: new Stopwatch(), env }
   if (isSalvage(options)) env.warn(`the ${layout.command} ${SALVAGED}`)
   let position: Position
   try {

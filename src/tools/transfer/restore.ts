@@ -8,8 +8,10 @@ import { hintsWarning } from '../command/hints-warning.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { openPoint } from './archive/point-at.ts'
 import { BackupFile } from './backup-format.ts'
+import { bucketsToWrite, chooses, isPattern } from './bucket-patterns.ts'
 import { hasPendingHints } from './bucket-reader.ts'
 import type { BucketEntry } from './buckets.ts'
+import type { Warn } from './environment.ts'
 import { evictionWarning } from './evictions.ts'
 import { BrokenInput } from './input/item.ts'
 import {
@@ -43,7 +45,7 @@ export async function runRestore(file: string, options: RestoreOptions, env: Res
   const contents = await verify(backup, filter, request)
   if (options.prune) checkFitForPruning(contents, env)
   checkPacking(contents.packing, request)
-  const sources = chosenBuckets(contents, options)
+  const sources = chosenBuckets(contents, request)
   warnOfCaveats(contents.caveats, env)
   // Without `await`, a failure would count as unhandled while the file is being closed.
   if (options.verify) return await describe(contents, request)
@@ -77,13 +79,32 @@ async function openSource(request: Request, files: AsyncDisposableStack): Promis
  * Returns the backup's buckets to restore. `--prefix` without `--bucket` chooses only those that have matching keys, so
  * that no other bucket is created.
  */
-function chosenBuckets({ header, counts }: BackupContents, { bucket: names, prefix }: RestoreOptions): BucketEntry[] {
+function chosenBuckets({ header, counts }: BackupContents, { options, env }: Request): BucketEntry[] {
+  const { bucket: names, prefix, into } = options
   if (names === undefined)
     return header.buckets.filter(({ name }) => prefix === undefined || counts.get(name)?.keys !== 0)
-  const absent = names.find((name) => !counts.has(name))
-  if (absent === undefined) return header.buckets.filter(({ name }) => names.includes(name))
-  const present = [...counts.keys()].map(quote).join(', ') || 'none'
-  throw new CommandError(`the backup has no bucket ${quote(absent)}; it has ${present}`, EXIT.notFound)
+  const saved = [...counts.keys()]
+  const chosen = new Set(names.flatMap((name) => savedBucketsFor(name, saved, env.warn)))
+  if (into !== undefined && chosen.size > 1)
+    throw new UsageError(
+      `--into takes one bucket, but --bucket matches ${[...chosen].map(quote).join(', ')}; name one of them`,
+    )
+  return header.buckets.filter(({ name }) => chosen.has(name))
+}
+
+/** Throws if the name or pattern matches none of the `saved` buckets. */
+function savedBucketsFor(name: string, saved: readonly string[], warn: Warn): string[] {
+  const buckets = bucketsToWrite(name, saved)
+  if (buckets.length === 0) {
+    const wanted = `${isPattern(name) ? 'that matches ' : ''}${quote(name)}`
+    const present = saved.map(quote).join(', ') || 'none'
+    throw new CommandError(`the backup has no bucket ${wanted}; it has ${present}`, EXIT.notFound)
+  }
+  if (buckets.length < saved.filter((bucket) => chooses([name], bucket)).length)
+    warn(
+      `the backup has a bucket named ${quote(name)}, so only that one is chosen; ${quote(name.replace('*', '**'))} chooses all that match`,
+    )
+  return buckets
 }
 
 function warnOfTargets({ contents, options, env }: RestoreRun, targets: readonly RestoreTarget[]): void {

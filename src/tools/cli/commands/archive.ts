@@ -16,7 +16,11 @@ export function register(command: Command, io: CommandIo): void {
     .option('--every <duration>', 'the time between two points (default: 1m)', secondsUpTo(DAY_SECONDS))
     .option('--keep-all <duration>', 'how long every point stays (default: 2d)', secondsUpTo(KEEP_SECONDS_MAX))
     .option('--keep <duration>', "how long each day's first point stays (default: 14d)", secondsUpTo(KEEP_SECONDS_MAX))
-    .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
+    .option(
+      '--bucket <bucket>',
+      "only this bucket, or those that match a pattern such as 'acme.*' (repeatable)",
+      collect,
+    )
     .option('--once', 'add one point, and exit')
     .addHelpText(
       'after',

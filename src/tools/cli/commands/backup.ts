@@ -9,7 +9,11 @@ import { addReadFlags, environmentOf, READ_HELP } from '../transfers/transfer-co
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('<file>', 'the file to write; "-" is standard output')
-    .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
+    .option(
+      '--bucket <bucket>',
+      "only this bucket, or those that match a pattern such as 'acme.*' (repeatable)",
+      collect,
+    )
     .option('--base <file>', 'make a differential backup: store only what differs from this full backup')
     .addHelpText(
       'after',

@@ -17,7 +17,11 @@ export function register(command: Command, io: CommandIo): void {
       'only check the file, and show what it holds and whether it is a snapshot; this needs no cluster',
     )
     .option('--unverified', 'accept a backup that was unpacked or packed again, and so has lost its checksum')
-    .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
+    .option(
+      '--bucket <bucket>',
+      "only this bucket, or those that match a pattern such as 'acme.*' (repeatable)",
+      collect,
+    )
     .option('--prefix <text>', 'only the keys that start with this')
     .option('--into <bucket>', 'write the keys of the one --bucket to this bucket instead')
     .option('--overwrite', "replace other values and settings by the backup's (default: keep them)")
@@ -29,6 +33,7 @@ export function register(command: Command, io: CommandIo): void {
       'after',
       `
 ${TIME_HELP}
+A pattern chooses only buckets of the backup, so --prune leaves newer ones alone.
 With --prefix or --into, a bucket that exists keeps its settings.
 To resume an interrupted restore, run it again: stored keys are not written twice.
 The setting standby is neither compared nor copied.

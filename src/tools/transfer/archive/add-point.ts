@@ -5,7 +5,9 @@ import { asResult, CommandError, EXIT } from '../../command/exit-status.ts'
 import { unwritableFile } from '../../command/file-errors.ts'
 import { counted, quote } from '../../command/text.ts'
 import { MAY_LACK_KEYS } from '../backup-format.ts'
-import { isAtomicEntry, isCache } from '../buckets.ts'
+import { chooses, isPattern } from '../bucket-patterns.ts'
+import { holdsKeys } from '../bucket-reader.ts'
+import { isAtomicEntry, isCache, lookUpBucket } from '../buckets.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { NoSnapshot, noteLosses, writeBuckets } from '../dump/passes.ts'
 import type { DumpRun } from '../dump/run.ts'
@@ -41,6 +43,8 @@ export interface AddedPoint {
   readonly durationMs: number
   /** The buckets whose points a feed would make cheap. */
   readonly withoutFeed: readonly string[]
+  /** The names and patterns that match no bucket with keys or settings. The point covers them all the same. */
+  readonly unmatched: readonly string[]
 }
 
 const FREE_SHARE = 0.1
@@ -95,6 +99,7 @@ async function writePoint(
   const run: DumpRun = { file, destination, layout, options: {}, policy, connection, output, keeper, stopwatch, env }
   const position = await writeBuckets(run)
   const cursors = await afterListings(connection, parts.cursors, parts.followed)
+  const unmatched = await unmatchedNames(job, parts)
   await connection.confirm()
   await noteLosses(run, position)
   if (repeatsAtomic && previous?.isComplete === false) position.mayLackKeys = true
@@ -111,6 +116,7 @@ async function writePoint(
   const point: Point = {
     clusterId: connection.clusterId,
     names,
+    hasPatterns: names.some(isPattern),
     retention,
     startedAt,
     endedAt,
@@ -127,7 +133,19 @@ async function writePoint(
   archive.points.push(point)
   const withoutFeed = buckets.filter((one) => !usesFeed(one) && !isAtomicEntry(one) && !isCache(one))
   const durationMs = ((base.length === 0 ? parts.feedsBeganAt : null) ?? performance.now()) - begunAt
-  return { point, bytes: output.bytes, durationMs, withoutFeed: withoutFeed.map((bucket) => bucket.name) }
+  return { point, bytes: output.bytes, durationMs, withoutFeed: withoutFeed.map((bucket) => bucket.name), unmatched }
+}
+
+async function unmatchedNames({ names, connection }: PointJob, { buckets, repeats }: PointLayout): Promise<string[]> {
+  const listed = [...buckets.keys(), ...repeats]
+  const isMatched = async (name: string): Promise<boolean> => {
+    if (isPattern(name)) return listed.some((bucket) => chooses([name], bucket))
+    if (repeats.includes(name) || buckets.get(name)?.configured === true) return true
+    return await holdsKeys(connection, await lookUpBucket(connection, name))
+  }
+  const unmatched: string[] = []
+  for (const name of new Set(names)) if (!(await isMatched(name))) unmatched.push(name)
+  return unmatched
 }
 
 type Encode = (lines: string | Buffer) => Promise<Buffer>

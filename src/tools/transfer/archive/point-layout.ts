@@ -13,7 +13,7 @@ import { readFeed } from './feed-changes.ts'
 import type { Cursors, PointFile } from './points.ts'
 
 export interface PointPlan {
-  /** The buckets that the user named. */
+  /** The names and patterns of `--bucket`. */
   readonly names: readonly string[]
   readonly baseFiles: readonly PointFile[]
   readonly base: Chain

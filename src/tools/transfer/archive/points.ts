@@ -9,6 +9,7 @@ import { reasonOf, systemCode } from '../../../server/io/system-error.ts'
 import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
 import { unreadableFile, unwritableFile } from '../../command/file-errors.ts'
 import { escapeText, quote } from '../../command/text.ts'
+import { chooses } from '../bucket-patterns.ts'
 import type { Warn } from '../environment.ts'
 
 export interface PointFile {
@@ -44,8 +45,10 @@ export interface BeforeLoss extends BucketSize {
 
 export interface Point {
   readonly clusterId: string
-  /** The buckets of `--bucket`. Without any, the point covers all. */
+  /** The names and patterns of `--bucket`. Without any, the point covers all buckets. */
   readonly names: readonly string[]
+  /** Absent in a point of 0.12.0, where a `*` in `names` stands for itself. */
+  readonly hasPatterns?: boolean
   readonly retention: Retention
   readonly startedAt: string
   readonly endedAt: string
@@ -84,8 +87,9 @@ export function nameOf(point: Point): string {
   return point.files[0].name
 }
 
-export function covers({ names }: Point, bucket: string): boolean {
-  return names.length === 0 || names.includes(bucket)
+/** Whether the point would have the bucket if it existed then. For a pattern, that must hold for all its buckets. */
+export function covers({ names, hasPatterns }: Point, bucket: string): boolean {
+  return names.length === 0 || (hasPatterns ? chooses(names, bucket) : names.includes(bucket))
 }
 
 export function isDaily(point: Point): boolean {

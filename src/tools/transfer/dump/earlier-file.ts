@@ -15,6 +15,7 @@ import { crc32 } from 'node:zlib'
 import { EXIT } from '../../command/exit-status.ts'
 import { unwritableFile } from '../../command/file-errors.ts'
 import { counted, quote } from '../../command/text.ts'
+import { chooses } from '../bucket-patterns.ts'
 import { isAtomicEntry, isCache, lookUpBucket } from '../buckets.ts'
 import { mergedText } from '../differential/merge.ts'
 import { contentsOf, type EarlierContents, earlierContents, textOf } from './earlier-contents.ts'
@@ -99,7 +100,7 @@ async function lackedKeys(earlier: EarlierContents, run: DumpRun, position: Posi
   const allowsEmpty = run.options.allowEmpty === true
   if (!allowsEmpty && position.keys === 0 && (held.length > 0 || earlier.hasUnknownParts))
     return { why: `held ${held[0] ? counted(earlier.keys, 'key') : 'other data'}, and the new ${command} has no keys` }
-  const leftOut = held.map(([name]) => name).filter((name) => earlier.header && names[0] && !names.includes(name))
+  const leftOut = held.map(([name]) => name).filter((name) => earlier.header && names[0] && !chooses(names, name))
   if (!allowsEmpty && leftOut.length > 0) return { why: `held keys of ${listOf(leftOut)}, which --bucket leaves out` }
 
   const text = textOf(run.output.partialPath ?? '')

@@ -3,7 +3,8 @@
 // differ from its base.
 
 import { type BaseReference, bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
-import { allBuckets, type BucketEntry, configuredBuckets, type Listing, lookUpBucket } from '../buckets.ts'
+import { chooses, isPattern } from '../bucket-patterns.ts'
+import { type BucketEntry, configuredBuckets, type Listing, lookUpBucket, matchingBuckets } from '../buckets.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import type { BaseReader } from '../differential/base.ts'
 import type { Output } from '../output.ts'
@@ -19,7 +20,7 @@ export type KnownLines = AsyncIterable<Buffer> | Iterable<Buffer>
 export interface Layout {
   readonly command: 'export' | 'backup'
   readonly prefix: string
-  /** The buckets that the user named. */
+  /** The values of `--bucket`. Those of a backup may be patterns. */
   readonly names: readonly string[]
   readonly isCompressed: boolean
   /** Present in a differential backup. */
@@ -73,7 +74,7 @@ export function backupLayout(names: readonly string[], isSalvage: boolean, base?
     names,
     isCompressed: true,
     job: (clusterId) => JSON.stringify(['backup', clusterId, names, '']),
-    list: (connection) => (names.length === 0 ? allBuckets(connection, isSalvage) : namedBuckets(connection, names)),
+    list: (connection) => chosenBuckets(connection, names, isSalvage),
     async head(connection, buckets, { startedAt, atomicBuckets, snapshot }) {
       // The floor only rises, so one that is read after the snapshot covers every revision in it.
       const revisionFloor = atomicBuckets > 0 ? await revisionFloorOf(connection) : null
@@ -109,13 +110,13 @@ export function differentialLayout(
     job: (clusterId) => JSON.stringify(['differential backup', clusterId, names, base.reference.sha256]),
     async list(connection) {
       const listing = await full.list(connection)
-      if (names.length > 0 || !(listing.isPartial === true || connection.losses.hasDamage)) return listing
+      if (!(listing.isPartial === true || connection.losses.hasDamage)) return listing
       // An unconfigured bucket is listed only if it has keys, and all its keys may be unreadable. So the base's
       // unconfigured buckets are added to the list.
       const buckets = [...listing.buckets]
       const listed = new Set(buckets.map(({ name }) => name))
       for (const { name, configured } of base.header.buckets)
-        if (!configured && !listed.has(name))
+        if (!configured && !listed.has(name) && (names.length === 0 || chooses(names, name)))
           buckets.push({ name, configured, settings: (await lookUpBucket(connection, name)).settings })
       return { ...listing, buckets }
     },
@@ -123,12 +124,22 @@ export function differentialLayout(
   }
 }
 
-async function namedBuckets(connection: ClusterConnection, names: readonly string[]): Promise<Listing> {
+/** A bucket that is named in full is listed even if it has neither keys nor settings. */
+async function chosenBuckets(
+  connection: ClusterConnection,
+  names: readonly string[],
+  isSalvage: boolean,
+): Promise<Listing> {
+  const patterns = names.length === 0 ? ['*'] : names.filter(isPattern)
+  const listing = patterns.length === 0 ? { buckets: [] } : await matchingBuckets(connection, patterns, isSalvage)
+  const others = new Set(names.filter((name) => !isPattern(name)))
+  for (const { name } of listing.buckets) others.delete(name)
+  if (others.size === 0) return listing
   const configured = await configuredBuckets(connection)
-  const buckets: BucketEntry[] = []
-  for (const name of new Set(names))
+  const buckets: BucketEntry[] = [...listing.buckets]
+  for (const name of others)
     buckets.push({ name, configured: configured.has(name), settings: (await lookUpBucket(connection, name)).settings })
-  return { buckets }
+  return { ...listing, buckets }
 }
 
 async function endBackup(output: Output, position: Position): Promise<string> {

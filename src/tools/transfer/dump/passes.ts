@@ -33,7 +33,9 @@ export async function noteLosses({ connection, layout }: DumpRun, position: Posi
   const { losses } = connection
   if (!losses.hasAny) return
   let isAffected = layout.names.length === 0
-  for (const name of layout.names) isAffected ||= losses.affect((await lookUpBucket(connection, name)).settings)
+  // A pattern looks up the default settings, which are those of an unconfigured bucket that has lost all its keys.
+  for (const name of new Set([...layout.names, ...position.buckets]))
+    isAffected ||= losses.affect((await lookUpBucket(connection, name)).settings)
   if (isAffected) position.mayLackKeys = true
 }
 

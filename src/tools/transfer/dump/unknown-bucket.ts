@@ -1,5 +1,6 @@
 // Refuses to replace a file that holds keys with the export or backup of a bucket that does not exist. Reading such a
-// bucket is no error for a node, so a mistyped name would give an empty file.
+// bucket is no error for a node, so a mistyped name would give an empty file. A pattern that matches no bucket is
+// refused even if there is no file to replace.
 
 import { existsSync } from 'node:fs'
 import { bodyIn } from '../../command/answers.ts'
@@ -7,12 +8,15 @@ import { CommandError } from '../../command/exit-status.ts'
 import { BODY } from '../../command/bodies.ts'
 import { quote } from '../../command/text.ts'
 import { nearest } from '../../../support/spelling/match.ts'
+import { chooses, isPattern } from '../bucket-patterns.ts'
 import { holdsKeys } from '../bucket-reader.ts'
 import { salvageBucket } from './bucket-lines.ts'
 import { configuredBuckets, lookUpBucket } from '../buckets.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
+import type { Warn } from '../environment.ts'
 import { earlierContents } from './earlier-contents.ts'
-import { isSalvage, type DumpRun } from './run.ts'
+import type { Layout } from './layout.ts'
+import { type DumpOptions, isSalvage, type DumpRun } from './run.ts'
 
 type Job = Pick<DumpRun, 'file' | 'layout' | 'options' | 'connection'>
 
@@ -22,6 +26,7 @@ export async function refuseUnknownBuckets(path: string, job: Job): Promise<void
   if (options.allowEmpty === true || layout.names.length === 0 || !existsSync(path)) return
   const configured = await configuredBuckets(connection)
   for (const name of layout.names) {
+    if (layout.command === 'backup' && isPattern(name)) continue
     if (configured.has(name) || (await mayHoldKeys(name, job))) continue
     if (((await earlierContents(path))?.keys ?? 0) === 0) return
     const known = [...configured, ...(await listedBuckets(connection, isSalvage(options)))]
@@ -31,6 +36,26 @@ export async function refuseUnknownBuckets(path: string, job: Job): Promise<void
     throw new CommandError(
       `the bucket ${quote(name)} has neither keys nor settings, so ${quote(file)} is kept as it is; ${advice}, or add --allow-empty to replace the file anyway`,
     )
+  }
+}
+
+/** Makes the layout's listing throw if a pattern matches none of its buckets. A resumed run keeps its first listing. */
+export function requiringMatches(layout: Layout, { allowEmpty }: DumpOptions, warn: Warn): Layout {
+  return {
+    ...layout,
+    async list(connection) {
+      const listing = await layout.list(connection)
+      for (const pattern of layout.names.filter(isPattern)) {
+        if (listing.buckets.some(({ name }) => chooses([pattern], name))) continue
+        const cause = `no bucket matches ${quote(pattern)}`
+        if (allowEmpty !== true)
+          throw new CommandError(
+            `${cause}, so nothing was saved; check --bucket and --url, or add --allow-empty to go on without it`,
+          )
+        warn(cause)
+      }
+      return listing
+    },
   }
 }
 

@@ -11,6 +11,7 @@ import {
   type Packing,
   SALVAGED,
 } from '../backup-format.ts'
+import { bucketsToWrite } from '../bucket-patterns.ts'
 import { type BucketEntry, isAtomicEntry } from '../buckets.ts'
 import type { Environment } from '../environment.ts'
 import { BrokenInput } from '../input/item.ts'
@@ -138,21 +139,25 @@ export async function verify(backup: BackupFile, filter: KeyFilter, request: Req
     let header: BackupHeader = { startedAt: '', clusterId: '', buckets: [] }
     let count = { ...NO_COUNTS }
     let bucket = ''
+    let chosen: readonly string[] | undefined
     let records = 0
     let unusable = 0
     let hasMark = false
     for await (const part of backup.parts((fraction) => progress.update(fraction, 'checking the records'))) {
       if (part.type === 'record' || part.type === 'unusable') records++
       if (filter.skips(bucket, part)) continue
-      if (part.type === 'header') header = part.header
-      else if (part.type === 'bucket') {
+      if (part.type === 'header') {
+        header = part.header
+        const saved = header.buckets.map(({ name }) => name)
+        chosen = options.bucket?.flatMap((name) => bucketsToWrite(name, saved))
+      } else if (part.type === 'bucket') {
         bucket = part.name
         count = { ...NO_COUNTS }
         counts.set(bucket, count)
       } else if (part.type === 'left-snapshot') hasMark = true
       else if (part.type === 'unusable') {
         count.keys++
-        if (options.bucket?.includes(bucket) ?? true) unusable++
+        if (chosen?.includes(bucket) ?? true) unusable++
         if (options.verify === true) env.warn(`${part.subject} cannot be restored: ${part.reason}`)
       } else {
         count.keys++

@@ -15,7 +15,7 @@ export interface RestoreOptions extends Pick<WriterOptions, 'concurrency' | 'w'>
   readonly verify?: boolean
   /** Accepts a backup that was unpacked or packed again. */
   readonly unverified?: boolean
-  /** The buckets to restore; by default all. */
+  /** The names and patterns of the buckets to restore; by default all. */
   readonly bucket?: readonly string[]
   readonly prefix?: string
   readonly into?: string
