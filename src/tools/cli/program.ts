@@ -19,6 +19,7 @@ import {
 } from './terminal/command-io.ts'
 import { JsonResult } from './terminal/json-result.ts'
 import { readCommandLine } from './arguments/command-line.ts'
+import { countAgesFrom } from './arguments/flag-values.ts'
 import { refuseInvalidText } from './arguments/invalid-text.ts'
 import { refuseDryRunKeptByNpm, refuseOptionsAsValues, refuseOptionsKeptByNpm } from './arguments/swallowed-options.ts'
 import { addNodeFlags } from './connection/node-command.ts'
@@ -58,6 +59,7 @@ async function execute(argv: readonly string[], io: CommandIo): Promise<void> {
 }
 
 async function assemble(argv: readonly string[], io: CommandIo, writeOut: (text: string) => void): Promise<Command> {
+  const startMs = Date.now()
   const program = new Command('quorate')
     .description('A leaderless, Dynamo-style key-value store with tunable quorums.')
     .version(packageVersion(), '-V, --version')
@@ -85,6 +87,7 @@ async function assemble(argv: readonly string[], io: CommandIo, writeOut: (text:
     if (name !== chosen) continue
     const { register } = await load()
     register(command, io)
+    countAgesFrom(startMs, command)
     showUsageAfterError(command, 'quorate')
     refuseOptionsAsValues(command, argv)
     refuseOptionsKeptByNpm(command, argv, io.env)

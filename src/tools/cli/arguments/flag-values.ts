@@ -1,12 +1,11 @@
 // Parses the values of client options. They take the same spellings as a node's request options and settings, and are
 // sent in the form that every version of the node accepts.
 
-import { InvalidArgumentError } from 'commander'
+import { type Command, InvalidArgumentError } from 'commander'
 import { isHeaderText } from '../../command/header-text.ts'
 import { parseDuration, unquote } from '../../../support/config/units.ts'
-import { dateTimeMsOf } from '../../../support/date-time.ts'
-import { durationMsOf } from '../../../support/duration.ts'
 import type { Level } from '../../../core/membership/bucket-settings.ts'
+import { TIME_FORMS, typedTimeMsOf } from './typed-time.ts'
 
 const TIMEOUT_MS_MAX = 60_000
 
@@ -64,16 +63,16 @@ export function secondsUpTo(max: number): (text: string) => number {
   }
 }
 
-export const TIME_HELP = 'A time is RFC 3339 with a zone, such as 2027-01-08T14:30:00Z, or an age, such as 15m.'
+export const TIME_HELP: string = `${TIME_FORMS}\nAn age counts from the command's start.`
 
-/** Returns milliseconds since 1970. */
+/** Returns milliseconds since 1970. `countAgesFrom` gives all options with this parser one present. */
 export function time(given: string): number {
-  const text = unquote(given)
-  const ageMs = durationMsOf(text)
-  if (ageMs !== null && ageMs <= Date.now()) return Date.now() - Math.round(ageMs)
-  const ms = dateTimeMsOf(text)
-  if (ms !== null) return ms
-  throw new InvalidArgumentError(TIME_HELP)
+  return typedTimeMsOf(given, Date.now())
+}
+
+export function countAgesFrom(startMs: number, command: Command): void {
+  for (const option of command.options)
+    if (option.parseArg === time) option.argParser((given) => typedTimeMsOf(given, startMs))
 }
 
 export function integer(min: number, max: number): (text: string) => number {

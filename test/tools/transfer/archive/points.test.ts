@@ -130,7 +130,7 @@ test('restore takes the last point before --at, and a daily file alone', async (
     stderr: saying('restore the directory'),
   })
   expect(await cli('restore', '--at', '1h')).toMatchObject({ status: 3, stderr: saying('the first ended at') })
-  expect(await cli('restore', '--at', '2027-01-08T10:00')).toMatchObject({ status: 2, stderr: saying('with a zone') })
+  expect(await cli('restore', '--at', '2027-01-08T10:00')).toMatchObject({ status: 2, stderr: saying('needs a zone') })
 })
 
 test.for(['damaged', 'missing'])('a %s file is named, and the other points still restore', async (mishap) => {
