@@ -6,7 +6,7 @@ import { messageOf } from '../../errors.ts'
 import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
 import { hintsWarning } from '../command/hints-warning.ts'
 import { escapeText, quote } from '../command/text.ts'
-import { openPoint } from './archive/point-at.ts'
+import { checkAges, type OpenPoint, openPoint } from './archive/point-at.ts'
 import { BackupFile } from './backup-format.ts'
 import { bucketsToWrite, chooses, isPattern } from './bucket-patterns.ts'
 import { hasPendingHints } from './bucket-reader.ts'
@@ -40,12 +40,15 @@ export async function runRestore(file: string, options: RestoreOptions, env: Res
   checkOptions(options)
   const request = { file, options, env }
   await using files = new AsyncDisposableStack()
-  const backup = await openSource(request, files)
+  const source = await openSource(request, files)
+  const { backup } = source
   const filter = await KeyFilter.of(options, env)
-  const contents = await verify(backup, filter, request)
+  const contents = { ...(await verify(backup, filter, request)), ...('point' in source && { point: source.point }) }
   if (options.prune) checkFitForPruning(contents, env)
   checkPacking(contents.packing, request)
   const sources = chosenBuckets(contents, request)
+  const names = sources.map(({ name }) => name)
+  if ('point' in source) checkAges(source, names, request)
   warnOfCaveats(contents.caveats, env)
   // Without `await`, a failure would count as unhandled while the file is being closed.
   if (options.verify) return await describe(contents, request)
@@ -63,7 +66,7 @@ export async function runRestore(file: string, options: RestoreOptions, env: Res
 }
 
 /** Opens a backup with its base, or a point of an archive. */
-async function openSource(request: Request, files: AsyncDisposableStack): Promise<BackupFile> {
+async function openSource(request: Request, files: AsyncDisposableStack): Promise<OpenPoint | { backup: BackupFile }> {
   const { file, options, env } = request
   if (file !== '-' && (await stat(file).catch(() => null))?.isDirectory()) {
     if (options.base !== undefined) throw new UsageError(`${quote(file)} is an archive; leave out --base`)
@@ -72,7 +75,7 @@ async function openSource(request: Request, files: AsyncDisposableStack): Promis
   if (options.at !== undefined) throw new UsageError('--at needs the directory of an archive')
   const baseHandle = files.use(await openBase(request))
   const handle = files.use(await openBackup(file, env))
-  return await withBase(new BackupFile(handle, (await handle.stat()).size), baseHandle, request)
+  return { backup: await withBase(new BackupFile(handle, (await handle.stat()).size), baseHandle, request) }
 }
 
 /**

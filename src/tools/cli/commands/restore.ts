@@ -33,6 +33,8 @@ export function register(command: Command, io: CommandIo): void {
       'after',
       `
 ${TIME_HELP}
+--overwrite refuses a bucket whose state is from over two minutes before --at,
+unless --at is the exact time at which the point ended.
 A pattern chooses only buckets of the backup, so --prune leaves newer ones alone.
 With --prefix or --into, a bucket that exists keeps its settings.
 To resume an interrupted restore, run it again: stored keys are not written twice.
@@ -52,7 +54,8 @@ recent restart there and by any backward step of its clock.
 The --json summary counts keys as "created", "replaced", "kept", "deleted" and
 "spared", and a dry run adds "examples". "settingChanges" lists each changed
 setting with "bucket", "setting", "from" and "to". A differential backup adds its
-"base". For an unpacked backup, "unverified" is true and "sha256" is null.`,
+"base". For an unpacked backup, "unverified" is true and "sha256" is null.
+An archive adds its "point", with "file", "startedAt" and "endedAt".`,
     )
   addWriteFlags(command).action(async (file: string, flags: { yes?: true; prune?: true; dryRun?: true }) => {
     const { runRestore } = await import('../../transfer/restore.ts')

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { syncFolder } from '../../../server/io/sync-folder.ts'
 import { reasonOf, systemCode } from '../../../server/io/system-error.ts'
+import { dateTimeMsOf } from '../../../support/date-time.ts'
 import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
 import { unreadableFile, unwritableFile } from '../../command/file-errors.ts'
 import { escapeText, quote } from '../../command/text.ts'
@@ -68,6 +69,8 @@ export interface Point {
   readonly beforeLosses: readonly BeforeLoss[]
 }
 
+export type Reading = Pick<Point, 'startedAt' | 'endedAt'>
+
 /** By bucket, a cursor of its feed. The point has every change before it. See also `afterListings`. */
 export type Cursors = ReadonlyMap<string, string>
 
@@ -90,6 +93,19 @@ export function nameOf(point: Point): string {
 /** Whether the point would have the bucket if it existed then. For a pattern, that must hold for all its buckets. */
 export function covers({ names, hasPatterns }: Point, bucket: string): boolean {
   return names.length === 0 || (hasPatterns ? chooses(names, bucket) : names.includes(bucket))
+}
+
+/** When the state that `point` has of a bucket was read. That is before the point's own time if it repeats the bucket. */
+export function readingOf(points: readonly Point[], point: Point, bucket: string): Reading {
+  if (!point.repeats.includes(bucket)) return { startedAt: point.startedAt, endedAt: point.endedAt }
+  const reader = points
+    .slice(0, points.indexOf(point))
+    .findLast((one) => covers(one, bucket) && !one.repeats.includes(bucket))
+  if (reader !== undefined) return { startedAt: reader.startedAt, endedAt: reader.endedAt }
+  // That point's description is lost, but the name of its file has the second in which it began.
+  const { name } = point.files.find(({ isRepeat }) => !isRepeat) ?? point.files[0]
+  const startedAt = new Date(dateTimeMsOf(name.split(/[-.]/)[1] ?? '') ?? 0).toISOString()
+  return { startedAt, endedAt: startedAt }
 }
 
 export function isDaily(point: Point): boolean {

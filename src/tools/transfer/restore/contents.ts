@@ -2,6 +2,7 @@
 
 import { CommandError } from '../../command/exit-status.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
+import { nameOf, type Point } from '../archive/points.ts'
 import {
   type BackupFile,
   type BackupHeader,
@@ -20,6 +21,8 @@ import { type Request, type RestoreOptions, withPrefix } from './options.ts'
 
 export interface BackupContents {
   readonly header: BackupHeader
+  /** Present if the backup is a point of an archive. */
+  readonly point?: Point
   readonly packing: Packing
   /** The verified checksum. Null if the file or its base was unpacked or repacked. */
   readonly sha256: string | null
@@ -99,8 +102,10 @@ export function warnOfCaveats({ salvaged, partial, lost, leftSnapshot, mayLackKe
  */
 export function jsonOf(contents: BackupContents): object {
   const { salvaged, partial, lost, mayLackKeys } = contents.caveats
+  const { point } = contents
   const snapshot = isSnapshot(contents)
   return {
+    ...(point && { point: { file: nameOf(point), startedAt: point.startedAt, endedAt: point.endedAt } }),
     snapshot,
     ...(snapshot && { snapshotAt: contents.header.snapshotAt }),
     ...(contents.header.base && { base: contents.header.base }),
