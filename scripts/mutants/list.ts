@@ -590,13 +590,23 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G27',
     edits: [
       edit('dynamo/replica/turns.ts', 'if (this.#heldBy(id, member, timestamp)) return true', 'return true'),
-      edit('dynamo/replica/turns.ts', 'held !== undefined && greatestTimestamp(versions) >= held.floor', 'true'),
+      edit(
+        'dynamo/replica/turns.ts',
+        'held !== undefined && (isNew || greatestTimestamp(versions) >= held.floor)',
+        'true',
+      ),
     ],
   },
   {
     name: 'lapsed-turn-is-honoured',
     guarantee: 'G27',
-    edits: [edit('dynamo/replica/turns.ts', 'held !== undefined && greatestTimestamp(versions) >= held.floor', 'true')],
+    edits: [
+      edit(
+        'dynamo/replica/turns.ts',
+        'held !== undefined && (isNew || greatestTimestamp(versions) >= held.floor)',
+        'true',
+      ),
+    ],
   },
   {
     name: 'retry-trusts-any-attempt',

@@ -127,7 +127,7 @@ const OF_TURNS = [
   mutant('paused-writer-keeps-its-turn', edit(TURN, 'pauses.endedSince(this.#startedAt)', 'false')),
   mutant('turns-have-no-floor', edit(TURNS, 'this.#lapsed.get(id)?.timestamp ?? 0', '0')),
   mutant('turn-ignores-the-lapsed-one', edit(TURNS, 'if (timestamp <= floor) return false', '')),
-  mutant('retry-ignores-the-lapsed-turn', edit(TURNS, ' && greatestTimestamp(versions) >= held.floor', '')),
+  mutant('retry-ignores-the-lapsed-turn', edit(TURNS, ' && (isNew || greatestTimestamp(versions) >= held.floor)', '')),
   mutant(
     'conditional-write-is-reissued',
     edit(NEW_VERSION, 'if (draft.inTurn) return { ...written, isUnproven: true }', ''),

@@ -28,7 +28,7 @@ export interface KeyOption {
    * `parameter`. In its headers, it refuses the synonyms (`spelling/synonyms.ts`).
    */
   readonly isCritical?: boolean | undefined
-  /** Whether the option needs no code on its way from a request to the coordinator. Its field then has the row's name. */
+  /** Whether the option needs no code on its way from a request to the coordinator. A field must then have the row's name. */
   readonly isHandedDown?: boolean | undefined
   /**
    * Whether the client sends the option for an operation with a property of this name, and a command for a flag that is
@@ -100,6 +100,7 @@ export const KEY_OPTIONS = {
     isSent: true,
     sharing: 'if equal',
   },
+  timestamp: { header: 'quorate-timestamp', operations: ['put', 'delete', 'update', 'batch'], isHandedDown: true },
   timeoutMs: {
     header: 'quorate-timeout',
     parameter: 'timeout',

@@ -26,7 +26,7 @@ const TIMESTAMP_BYTES = 7
 /** Whether a record with only this version can use the steady form. */
 export function isSteady(version: Version): boolean {
   const { content, token, expiresAtMs } = version
-  if (version.touch !== undefined || version.leaseWrite !== undefined) return false
+  if (version.touch !== undefined || version.leaseWrite !== undefined || version.writtenAtMs !== undefined) return false
   if (token !== null || (expiresAtMs !== null && expiresAtMs < msFromHybrid(version.timestamp))) return false
   return content === null || (content.meta.length === 0 && codeOfContentType(content.contentType) >= 0)
 }

@@ -17,7 +17,8 @@ export function asWritten(versions: readonly Version[]): readonly Version[] {
 /** Returns the touch that gives `held` a new expiry. It sorts after `held` even if the clock has stepped back since. */
 export function touched(held: Version, dot: Dot, time: HybridTime, expiresAtMs: number | null): Version {
   const touch = { origin: originOf(held), time: Math.max(time, (held.touch?.time ?? 0) + 1) }
-  return { dot, timestamp: held.timestamp, expiresAtMs, token: null, content: held.content, touch }
+  const version = { dot, timestamp: held.timestamp, expiresAtMs, token: null, content: held.content, touch }
+  return held.writtenAtMs === undefined ? version : { ...version, writtenAtMs: held.writtenAtMs }
 }
 
 /** Reserved: `KvService` refuses it as a metadata name. */

@@ -4,6 +4,7 @@ import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, placeOf } from './actor-list.ts'
 import type { Actor } from './dot.ts'
+import { metaOfWrittenAt, writtenAtOfMeta } from './backdating.ts'
 import { leaseWriteOfMeta, metaOfLeaseWrite } from './lease-write.ts'
 import { decodeAttemptToken, encodeAttemptToken } from '../at-most-once/token-bytes.ts'
 import { metaOfTouch, touchOfMeta } from './touch.ts'
@@ -82,9 +83,10 @@ export function encodeVersion(writer: ByteWriter, version: Version, actors: Acto
   else writer.bytes(content.bytes)
 }
 
-/** A touch or a lease write is stored as one more metadata entry, after the client's. */
-function storedMetaOf({ content, touch, leaseWrite }: Version): Content['meta'] {
-  const own = content?.meta ?? NO_META
+/** A touch or a lease write is stored as one more metadata entry, after the client's and a backdated value's time. */
+function storedMetaOf({ content, touch, leaseWrite, writtenAtMs }: Version): Content['meta'] {
+  let own = content?.meta ?? NO_META
+  if (writtenAtMs !== undefined) own = [...own, metaOfWrittenAt(writtenAtMs)]
   if (touch) return [...own, metaOfTouch(touch)]
   if (leaseWrite) return [...own, metaOfLeaseWrite(leaseWrite)]
   return own
@@ -108,6 +110,7 @@ export function decodeVersion(reader: ByteReader, actors: readonly Actor[], reti
   let content: Content | null = null
   let touch: Touch | undefined
   let leaseWrite: LeaseWrite | undefined
+  let writtenAtMs: number | undefined
   if (!(flags & TOMBSTONE)) {
     const code = reader.u8()
     const contentType = code === 0 ? reader.text() : contentTypeOf(code - 1)
@@ -115,13 +118,16 @@ export function decodeVersion(reader: ByteReader, actors: readonly Actor[], reti
     const meta = flags & META ? decodeMeta(reader) : NO_META
     touch = touchOfMeta(meta.at(-1))
     leaseWrite = leaseWriteOfMeta(meta.at(-1))
-    const own = touch || leaseWrite ? meta.slice(0, -1) : meta
+    let own = touch || leaseWrite ? meta.slice(0, -1) : meta
+    writtenAtMs = writtenAtOfMeta(own.at(-1))
+    if (writtenAtMs !== undefined) own = own.slice(0, -1)
     content =
       flags & REF
         ? new ReferencedContent(contentType, own, decodeRef(reader))
         : { contentType, meta: own, bytes: reader.bytes() }
   } else if (flags & REF) throw new MalformedBytes('a tombstone with a reference')
-  const version = { dot: { actor, counter }, timestamp, expiresAtMs, token, content }
+  let version: Version = { dot: { actor, counter }, timestamp, expiresAtMs, token, content }
+  if (writtenAtMs !== undefined) version = { ...version, writtenAtMs }
   if (touch) return { ...version, touch }
   if (leaseWrite) return { ...version, leaseWrite }
   return version

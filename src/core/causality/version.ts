@@ -45,6 +45,8 @@ export interface Version {
   readonly touch?: Touch
   /** Present if a lease holder wrote the value. A touch does not keep it. */
   readonly leaseWrite?: LeaseWrite
+  /** Present if the value's timestamp is backdated (`backdating.ts`): when it was written. A touch keeps it. */
+  readonly writtenAtMs?: number
 }
 
 /** Whether clients can see the version: it is neither a tombstone nor expired at `nowMs`. */

@@ -3,6 +3,7 @@
 // applies them and works out when the record needs another visit.
 
 import { windowStartOf, withoutDuplicateAttempts } from '../../core/at-most-once/attempts.ts'
+import { writtenAtMsOf } from '../../core/causality/backdating.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { writtenExpiryOf } from '../../core/causality/expiry-marker.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
@@ -134,7 +135,7 @@ function dueAtMsOf(
   version: Version,
   { purgeBeforeMs, heldFromMs = Infinity }: PruneCriteria,
 ): number {
-  if (msFromHybrid(version.timestamp) < heldFromMs) return purgeTimeMs(formats, version)
+  if (writtenAtMsOf(version) < heldFromMs) return purgeTimeMs(formats, version)
   const retryAtMs = purgeBeforeMs + Math.max(0, purgeBeforeMs - heldFromMs) * HOLD_BACKOFF
   return Math.max(purgeTimeMs(formats, version), retryAtMs)
 }
@@ -202,7 +203,7 @@ export function neverExpires(version: Version): boolean {
  * have purged and lose on the others.
  */
 function purgeTimeMs(formats: ValueFormats, version: Version): number {
-  const writtenAtMs = msFromHybrid(version.timestamp)
+  const writtenAtMs = writtenAtMsOf(version)
   if (version.content === null) return writtenAtMs
   return Math.max(
     writtenAtMs,

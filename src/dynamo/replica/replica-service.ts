@@ -152,7 +152,7 @@ export class ReplicaService {
       return { type: 'refused', reason: 'stale-settings' }
     if (this.#isTooLate(name, keyState, intent, clusterView)) return { type: 'refused', reason: 'too-late' }
     const needsTurn = turn !== undefined && turn !== PASSED
-    if (needsTurn && !this.turns.admits(name, requester, turn, keyState.versions)) return NO_TURN
+    if (needsTurn && !this.turns.admits(name, requester, turn, keyState.versions, intent === 'client')) return NO_TURN
     const result = this.#replica.write(name, keyState, {
       intent,
       durable: durable && settings.durability === 'durable',

@@ -126,10 +126,13 @@ export class Turns {
     return { attempt, mayHaveForgotten, lapsed }
   }
 
-  /** Whether the member may store these versions. The write of a retry may be older than its turn. */
-  admits(name: Name, member: string, timestamp: HybridTime, versions: readonly Version[]): boolean {
+  /**
+   * Whether the member may store these versions. The write of a retry may be older than its turn, and must not be older
+   * than a lapsed one. A new version is older only if it is backdated, and so has asked to lose to later writes.
+   */
+  admits(name: Name, member: string, timestamp: HybridTime, versions: readonly Version[], isNew: boolean): boolean {
     const held = this.#heldBy(idOf(name), member, timestamp)
-    return held !== undefined && greatestTimestamp(versions) >= held.floor
+    return held !== undefined && (isNew || greatestTimestamp(versions) >= held.floor)
   }
 
   /** Ends the turn if the member has it, and gives it to the next request that waits. */

@@ -13,7 +13,7 @@ import {
   msFromHybrid,
   timestampAfter,
 } from '../../core/causality/hybrid-clock.ts'
-import type { KeyRecord, Merged } from '../../core/causality/record.ts'
+import { type KeyRecord, type Merged, NO_DOTS } from '../../core/causality/record.ts'
 import { splitRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced, valueLengthOf } from '../../core/causality/value-ref.ts'
 import { compareOrigins, greatestTimestamp, isLive, type Version } from '../../core/causality/version.ts'
@@ -64,7 +64,8 @@ export function reasonToRefuse(
   const nowMs = msFromHybrid(time)
   const [arriving] = keyState.versions
   if (arriving?.touch && !holdsValueFor(arriving, had, nowMs)) return 'not-live'
-  if (arriving && isLeaseWrite(arriving)) {
+  // A backdated tombstone has an expiry like a negative entry, but a lease write has no context.
+  if (arriving && isLeaseWrite(arriving) && keyState.seen.isSubsetWith(NO_DOTS, arriving.dot)) {
     const lastWrite = before ? greatestTimestamp(had) : evictedUpTo
     if (arriving.timestamp <= lastWrite) return 'lease-lost'
   }

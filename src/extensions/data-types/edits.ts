@@ -163,12 +163,13 @@ export function updating(options: UpdateOptions): Edit<Collection> {
   const { remove, set, add: elements = [] } = options
   const put = set ?? elements.map((element) => [element, ''] as const)
   const token = tokenOf(options, JSON.stringify([put, remove]))
-  const changes = { put, remove: remove.filter((name) => options.context?.spares?.(name) !== true) }
+  const isBackdated = set !== undefined && options.timestamp !== undefined
+  const changes = { put, remove: remove.filter((name) => options.context?.spares?.(name) !== true), isBackdated }
   // An empty `add` or `set` creates the key, unless the update also removes something.
   const namesAdditions = (set ?? options.add) !== undefined
   const onlyRemoves = put.length === 0 && (remove.length > 0 || !namesAdditions)
   return {
-    needsRead: remove.length > 0 || onlyRemoves || options.mustNotGrow === true,
+    needsRead: remove.length > 0 || onlyRemoves || isBackdated || options.mustNotGrow === true,
     ownsShare: false,
     needsFloors: false,
     renewsExpiry: true,

@@ -127,6 +127,11 @@ export const OPTIONS = {
     word(CONFLICT_MODES),
     'The request is refused with `wrong-bucket-mode`, and changes nothing, unless the bucket has this mode. A bucket that is not configured has the default mode.',
   ),
+  timestamp: option(
+    'timestamp',
+    word(['after-context']),
+    'In an `lww` bucket without eviction: dates the write just after the versions that it replaces, so that it loses to every later write that it has not seen. It needs a context, or `If-None-Match: *` on a PUT, and takes no Idempotency-Key. The TTL and Last-Modified still count from now. In an update of a map, it dates each field just after the values of it that the context has seen. Other changes of a counter, set or map ignore it. A write that cannot take it, or one while a member is below feature level 12, gets `bad-request` with `"invalid": "timestamp"`.',
+  ),
   expectCluster: option(
     'expectCluster',
     TEXT,

@@ -2,6 +2,7 @@
 
 import { hasContextForm } from '../../core/causality/context-token.ts'
 import { readNarrowed } from '../../support/narrowed-context.ts'
+import { WRITTEN_AT_META_NAME } from '../../core/causality/backdating.ts'
 import { LEASE_WRITE_META_NAME } from '../../core/causality/lease-write.ts'
 import { TOUCH_META_NAME } from '../../core/causality/touch.ts'
 import { CONTENT_ENCODING_NAME } from '../../core/causality/content-encoding.ts'
@@ -110,7 +111,7 @@ export function checkContent({ bytes, contentType, meta }: Content, limits: Serv
   for (const [name, value] of meta) {
     if (!isMetadataName(name))
       return rejected('bad-metadata', "a metadata name must consist of letters, digits and !#$%&'*+-.^_`|~")
-    if (name === TOUCH_META_NAME || name === LEASE_WRITE_META_NAME)
+    if (name === TOUCH_META_NAME || name === LEASE_WRITE_META_NAME || name === WRITTEN_AT_META_NAME)
       return rejected('bad-metadata', `the metadata name ${name} is reserved`)
     if (name === CONTENT_ENCODING_NAME) return rejected('bad-metadata', 'a metadata name must be in lower case')
     if (!isMetadataValue(value))

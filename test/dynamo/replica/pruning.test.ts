@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { NO_WRITES } from '../../../src/extensions/atomic/model/lock.ts'
 import { encodeRegister } from '../../../src/extensions/atomic/model/register.ts'
+import { writtenAt } from '../../../src/core/causality/backdating.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { mergeIntoRecord } from '../../../src/core/causality/record.ts'
 import { pruneRecord } from '../../../src/dynamo/replica/pruning.ts'
@@ -32,3 +33,12 @@ test.each([clock, DotSet.empty()])(
     expect([pruned(LOCK, stable), pruned(null, stable)]).toEqual(['kept', 'lost'])
   },
 )
+
+test('a backdated tombstone waits for the hints from before it was written, however old its timestamp is', () => {
+  const tombstone = writtenAt({ dot, timestamp: 1, expiresAtMs: null, token: null, content: null }, 5000)
+  const record = { versions: [tombstone], past: DotSet.empty(), span: null, tokenTombstones: [] }
+  const criteria = { stable: clock, forgetTokensBeforeMs: 0, expiredBeforeMs: Infinity, mayMark: true }
+  const purged = (purgeBeforeMs: number, heldFromMs: number): number =>
+    pruneRecord(VALUE_FORMATS, record, clock, { ...criteria, mode: 'lww', purgeBeforeMs, heldFromMs }).purged
+  expect([purged(4000, Infinity), purged(9000, 4000), purged(9000, 6000)]).toEqual([0, 0, 1])
+})

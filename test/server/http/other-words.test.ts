@@ -82,6 +82,7 @@ const IGNORED_IN_QUERY = [
   'hedgeGeneration',
   'fence',
   'mirror',
+  'timestamp',
   'lease',
   'contentEncoding',
   'meta',

@@ -50,6 +50,8 @@ export function givenBase(started: StartedRequest, options: PutOptions): PutBase
   const { context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
   const mayBeRetry = idempotencyKey !== undefined || retryTokenOf(started.plan, options) !== null
   if (context === 'latest' || precondition !== undefined || mayBeRetry || options.mustNotGrow) return null
+  // The timestamp of a backdated write depends on whether the value that it replaces can expire.
+  if (options.timestamp !== undefined) return null
   return { started, context, attempt: null, token: firstTokenOf(started.plan, options), read: null }
 }
 

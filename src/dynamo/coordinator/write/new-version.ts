@@ -6,6 +6,7 @@
 // a timestamp above the winner's (`timestamps.ts`).
 
 import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../../core/at-most-once/attempts.ts'
+import { writtenAt } from '../../../core/causality/backdating.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
 import { sameDot } from '../../../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
@@ -61,6 +62,8 @@ export interface VersionDraft {
   readonly read: ReadResult | null
   /** Set for a conditional write. Its timestamp follows from its turn and its read alone, and it is never reissued. */
   readonly inTurn?: VersionTurn | undefined
+  /** The timestamp of a backdated write (`after-context.ts`), which is never reissued either. */
+  readonly backdatedTo?: HybridTime
 }
 
 export interface WrittenVersion extends QuorumWriteResult {
@@ -134,6 +137,7 @@ function allocateAndWrite(
     // 4. In `lww`, make sure that no earlier write has a greater timestamp.
     if (orderOfWrite(settings, written, read, skew) !== 'may-be-superseded') return written
     if (draft.inTurn) return { ...written, isUnproven: true }
+    if (draft.backdatedTo !== undefined) return { ...written, isUnproven: true }
     return reissueIfSuperseded(deps, { ...started, plan: effectivePlan }, draft, written, sentAt)
   })
 }
@@ -179,7 +183,8 @@ function allocate(
   const timestamp = timestampOf(deps, draft, context)
   if (timestamp > draft.timestampMax) return null
   const dot = deps.dotAllocator.next(partition)
-  const version: Version = { dot, timestamp, expiresAtMs: expiryOf(draft), token, content }
+  let version: Version = { dot, timestamp, expiresAtMs: expiryOf(draft), token, content }
+  if (draft.backdatedTo !== undefined) version = writtenAt(version, msFromHybrid(draft.arrivedAt))
   const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
   return { version, keyState, intent: 'client', predecessor, inTurn: draft.inTurn }
 }
@@ -187,7 +192,9 @@ function allocate(
 /** The write's timestamp: its arrival time, or a later time if needed to follow the versions that it supersedes. */
 function timestampOf(deps: TimestampDeps, draft: VersionDraft, context: CausalContext): HybridTime {
   const { clock, clockBoundMs, hybrid } = deps
-  const { arrivedAt, token, read, inTurn } = draft
+  const { arrivedAt, token, read, inTurn, backdatedTo } = draft
+  // A context's future timestamp has been lowered if no replica holds its version any more.
+  if (backdatedTo !== undefined) return Math.min(backdatedTo, timestampAfter(context.timestamp))
   if (inTurn && read) return Math.max(inTurn.timestamp, timestampAfter(latestKnown(read)))
   const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token ? contextTimestampOf(token) : 0))
   return isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)

@@ -39,6 +39,8 @@ export interface ElementChange {
   /** The names to add, each with its JSON text, which is empty in a set. They are applied after the removals. */
   readonly put: readonly (readonly [name: string, json: string])[]
   readonly remove: readonly string[]
+  /** Whether each field is dated just after its entries in the scope, instead of at the time of the write. */
+  readonly isBackdated?: boolean
 }
 
 /** The write that stores a change. Several changes may share one. */
@@ -50,14 +52,25 @@ export interface Carrier {
 /** Applies a change. With a `scope`, a removal affects only the entries whose dots are in that set. */
 export function change(
   state: Collection,
-  { put, remove }: ElementChange,
+  { put, remove, isBackdated }: ElementChange,
   by: Carrier,
   scope: DotSet | null,
 ): Collection {
   const changes = remove.map((name): Element => [name, []])
   for (const [name, json] of put) changes.push([name, [{ dot: by.dot, timestamp: json ? by.timestamp : 0, json }]])
-  const elements = state.elements.update(changes, (held, added) => (added.length > 0 ? added : unseenBy(scope, held)))
+  const elements = state.elements.update(changes, (held, added) => {
+    const [entry] = added
+    if (entry === undefined) return unseenBy(scope, held)
+    return isBackdated ? backdated(entry, held, scope) : added
+  })
   return { ...state, elements, seen: state.seen.union(DotSet.of(by.dot)) }
+}
+
+/** The entries of a field after a backdated write. A later value that the writer has not seen stays in its place. */
+function backdated(entry: Entry, held: readonly Entry[], scope: DotSet | null): readonly Entry[] {
+  const unseen = scope === null ? held : unseenBy(scope, held)
+  const replaced = Math.max(0, ...held.filter((one) => !unseen.includes(one)).map(({ timestamp }) => timestamp))
+  return unseen.some(({ timestamp }) => timestamp > replaced) ? unseen : [{ ...entry, timestamp: replaced + 1 }]
 }
 
 /** Whether the change names an element to remove, or gives a field another value. */

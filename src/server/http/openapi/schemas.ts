@@ -303,7 +303,11 @@ export const ProblemJson = Type.Object(
     detail: text(),
     code: Type.Unsafe<string>({ type: 'string', enum: Object.keys(PROBLEMS) }),
     index: optional(integer('In a transaction: the position of the operation that failed, counted from 0.')),
-    invalid: optional(text('Of `bad-request`: `expiry` if the expiry has passed or is too far ahead.')),
+    invalid: optional(
+      text(
+        'Of `bad-request`: `expiry` if the expiry has passed or is too far ahead, and `timestamp` if the write cannot take Quorate-Timestamp.',
+      ),
+    ),
     cause: optional(text('Of `cursor-expired`: `too-old`, `lost-keys`, `rollback`, `cleared` or `unknown`.')),
   },
   { additionalProperties: true, description: 'RFC 9457 problem details.' },

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { CONTENT_ENCODING_NAME, contentEncodingOf, userMetaOf } from '../../../core/causality/content-encoding.ts'
 import { type Dot, formatDot } from '../../../core/causality/dot.ts'
-import { msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
+import { writtenAtMsOf } from '../../../core/causality/backdating.ts'
 import { compareByTimestamp, type Content, type Version } from '../../../core/causality/version.ts'
 import { isMetadataName, isMetadataValue } from '../../service/checks.ts'
 import { keyPath } from '../requests/key-target.ts'
@@ -33,11 +33,11 @@ export function newestOf(versions: readonly LiveVersion[]): LiveVersion {
   return versions.reduce((newest, version) => (compareByTimestamp(version, newest) > 0 ? version : newest))
 }
 
-/** The greatest timestamp, but never later than now (RFC 9110, section 8.8.2.1). */
+/** The time of the latest write, but never later than now (RFC 9110, section 8.8.2.1). */
 export function lastModifiedMs(versions: readonly Version[], nowMs: number): number {
-  let timestamp = 0
-  for (const version of versions) if (version.timestamp > timestamp) timestamp = version.timestamp
-  return Math.min(msFromHybrid(timestamp), nowMs)
+  let latestMs = 0
+  for (const version of versions) latestMs = Math.max(latestMs, writtenAtMsOf(version))
+  return Math.min(latestMs, nowMs)
 }
 
 /**
@@ -100,15 +100,13 @@ interface VersionFields {
 const NO_META: VersionFields['meta'] = {}
 
 /** Adds everything about a version except its value to `head`, which costs less than a copy. */
-export function describeVersion<Head extends object>(
-  { dot, timestamp, expiresAtMs, content }: LiveVersion,
-  head: Head,
-): Head & VersionFields {
+export function describeVersion<Head extends object>(version: LiveVersion, head: Head): Head & VersionFields {
+  const { dot, expiresAtMs, content } = version
   const described = head as Head & VersionFields
   const fields: VersionFields = described
   fields.version = formatDot(dot)
   fields.contentType = content.contentType
-  fields.lastModified = isoTime(msFromHybrid(timestamp))
+  fields.lastModified = isoTime(writtenAtMsOf(version))
   fields.meta = NO_META
   if (expiresAtMs !== null) fields.expires = isoTime(expiresAtMs)
   if (content.meta.length === 0) return described

@@ -21,6 +21,8 @@ import { emptyReceipt, type StartDeps } from '../../../dynamo/coordinator/plan.t
 import { answer, type Item } from '../../../core/receiver.ts'
 import type { KeyCoordinator } from '../../../dynamo/coordinator/key-coordinator.ts'
 import type { ReadFastPath } from '../../../dynamo/coordinator/read/fast-read.ts'
+import { whyNotAfterContext } from '../../../dynamo/coordinator/write/after-context.ts'
+import type { FeatureSupport } from '../../../core/feature-levels.ts'
 import type { Failure, KeyOptions, Operations, RetryOptions } from '../../../dynamo/coordinator/operations.ts'
 import type { Replicas } from '../../../dynamo/coordinator/replicas/replicas.ts'
 import { bucketNameOf, parseStoredName } from '../../../core/bucket-generation.ts'
@@ -44,6 +46,7 @@ export interface Engines {
 export interface DispatcherDeps extends StartDeps {
   readonly buckets: BucketRegistry
   readonly replicas: Replicas
+  readonly featureLevels: FeatureSupport
   /** Returns the reason why this node takes no writes, or null if it does. */
   readonly whyReadOnly: () => string | null
   readonly engines: Engines
@@ -89,7 +92,8 @@ export class Dispatcher {
       else if (
         !refuseWriter(call, inForce, batch.view) &&
         !refuseHedge(call, conflict, batch.view) &&
-        !refuseForMode(deps, call, conflict, batch.view)
+        !refuseForMode(deps, call, conflict, batch.view) &&
+        !refuseTimestamp(deps, call as AnyCall, inForce, batch.view)
       )
         start(deps, call as AnyCall, conflict, batch, isAlone)
     }
@@ -157,6 +161,24 @@ function refuseForMode(deps: DispatcherDeps, call: Call, conflict: ConflictMode,
   // The engine itself refuses an operation that the mode does not support.
   if (doubt === null && isExpectedMode) return false
   for (const one of singlesOf(call)) one.resolve(doubt ?? wrongMode(deps.buckets, view, bucket, expected))
+  return true
+}
+
+/** Refuses a write that asks to be backdated and cannot be, and returns whether it did. */
+function refuseTimestamp(
+  { featureLevels }: DispatcherDeps,
+  call: AnyCall,
+  { settings }: SettingsInForce,
+  view: ClusterView | null,
+): boolean {
+  if (call.method !== 'put' && call.method !== 'delete' && call.method !== 'update') return false
+  if (call.options.timestamp === undefined) return false
+  const why = featureLevels.allSupport('afterContext')
+    ? whyNotAfterContext(call.method, call.options, settings)
+    : 'cannot be used while a member runs an earlier release; upgrade all members'
+  if (why === null) return false
+  const receipt = emptyReceipt(0, view?.self ?? '', 0)
+  for (const one of singlesOf(call)) one.resolve({ type: 'timestamp-refused', why, receipt })
   return true
 }
 
