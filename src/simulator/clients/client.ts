@@ -6,12 +6,12 @@ import type { Content } from '../../core/causality/version.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
-import type { KeyOptions, PutOptions } from '../../dynamo/coordinator/operations.ts'
+import type { KeyOptions, Precondition, PutOptions } from '../../dynamo/coordinator/operations.ts'
 import { numberedKeyOf } from '../../dynamo/coordinator/at-most-once/idempotency.ts'
 import { checkLeaseWrite } from '../checkers/caches/leases.ts'
 import { type KeyHistory, WriteRecord } from '../evidence/history.ts'
 import type { Observation } from '../evidence/observation.ts'
-import type { SeededRandom } from '../machines/seeded-random.ts'
+import { SeededRandom } from '../machines/seeded-random.ts'
 import { type ContextStrategy, losesDisks, type PlannedBucket } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { valueFor } from './values.ts'
@@ -99,6 +99,7 @@ export class Client {
     if (this.#world.load?.isBlind && this.#random.chance(0.8)) return this.#putBlindly(bucket, key)
     const { sides, hot } = this.#world.load ?? {}
     if (sides && hot?.key === key && this.#random.chance(0.7)) return this.#acrossSplit(bucket, key, sides)
+    if (this.#mayCorrect(bucket) && this.#random.chance(CORRECTION_RATE)) return this.#correct(bucket, key)
     if (choice < 0.38) return this.#put(bucket, key)
     if (choice < 0.48 && bucket.settings.conflict === 'lww') return this.#touch(bucket, key)
     if (choice < 0.62 && bucket.settings.eviction) return this.#lease(bucket, key)
@@ -400,6 +401,42 @@ export class Client {
     await Promise.all(contenders.map(contend))
   }
 
+  /** Only some seeds have backdated writes. */
+  #mayCorrect({ settings }: PlannedBucket): boolean {
+    const isAllowed = settings.conflict === 'lww' && !settings.eviction
+    return isAllowed && new SeededRandom(`backdated writes ${this.#world.plan.seed}`).chance(CORRECTING_SEED_RATE)
+  }
+
+  /** Reads a key and writes it backdated, as `undo` does: alone or in a race with a PUT or a DELETE. */
+  async #correct(bucket: PlannedBucket, name: string): Promise<void> {
+    const { cluster, history, operations } = this.#world
+    const random = this.#random
+    const key = history.of(bucket.name, name)
+    const through = this.#coordinator()
+    const read = through && !key.quiet ? await this.#requests.get(key, this.#options(key), through) : null
+    if (!through || !read) return
+    const { context } = read
+    const precondition: Precondition = read.type === 'found' ? { type: 'match', etags: [read.etag] } : { type: 'none' }
+    const isConditional = context === null || random.chance(0.8)
+    const given = {
+      timestamp: 'after-context',
+      ...(context && { context }),
+      ...(isConditional && { precondition }),
+    } as const
+    const write = async (): Promise<unknown> => {
+      await wait(cluster.time, random.exponential(3))
+      if (key.quiet) return
+      tally(operations, 'backdated write')
+      if (read.type === 'found' && random.chance(0.3))
+        return this.#requests.delete(key, { ...this.#options(key), ...given }, through)
+      const ttlMs = this.#lifetimeMs(0.2)
+      return this.#send(this.#newPut(key, { ...given, ...(ttlMs !== undefined && { ttlMs }) }), through)
+    }
+    const rival = random.pick(['nothing', 'put', 'delete'] as const)
+    await Promise.all([write(), rival !== 'nothing' && this.perform(rival, bucket, name)])
+    if (!key.quiet) await this.#witness(key, through)
+  }
+
   /** A user's own idempotency key, or a numbered one with the quorums of the Node client's `update`. */
   #conditionalKey({ settings }: KeyHistory): Partial<PutOptions> {
     const number = this.#sequence
@@ -484,6 +521,8 @@ export class Client {
 
 /** The number of keys in each bucket that only pipelines use. */
 const PIPELINED_KEYS = 6
+const CORRECTING_SEED_RATE = 0.25
+const CORRECTION_RATE = 0.15
 const HUGE_RATE = 0.3
 const WATCHED_RATE = 0.15
 const WITNESS_RATE = 0.15

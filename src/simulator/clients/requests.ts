@@ -203,6 +203,8 @@ export class Requests {
     const end = { at: Infinity }
     if ('precondition' in options) key.conditionalEnds.push(end)
     if (write) write.isConditional = 'precondition' in options
+    if (write && 'timestamp' in options)
+      write.datedAfter = typeof options.context === 'object' ? options.context.timestamp : 0
     const what = `${kind} ${key.name}${write ? ` ${write.id}` : ''}`
     const outcome = await this.#ask(host, options.timeoutMs, start, what, describeOptions(options))
     if (write) write.open--

@@ -42,6 +42,8 @@ export class WriteRecord {
   isTouched = false
   isLeaseWrite = false
   isConditional = false
+  /** The timestamp of the context of a write that asks to be backdated. Null for any other write. */
+  datedAfter: number | null = null
   /** Whether the value's metadata names the write. The items of a call have no metadata. */
   hasMeta = true
   /** The context that the client supplied, or null if the coordinator had to read one. */

@@ -31,6 +31,7 @@ export function describeOptions(options: PutOptions | GetOptions | DeleteOptions
   if ('precondition' in options && options.precondition) words.push(`if ${options.precondition.type}`)
   if ('idempotencyKey' in options && options.idempotencyKey !== undefined) words.push('idempotent')
   if ('ttlMs' in options && options.ttlMs !== undefined) words.push(`for ${options.ttlMs} ms`)
+  if ('timestamp' in options) words.push('backdated')
   if (options.ignoresContext) words.push('as an item')
   if (options.r !== undefined) words.push(`r=${options.r}`)
   if (options.w !== undefined) words.push(`w=${options.w}`)

@@ -26,6 +26,8 @@ export function checkCondition(world: World, { key, write, options, outcome }: O
   if (!isJudged) return
   for (const other of rivals) {
     if (write.covers(other) || other.covers(write)) continue
+    // A backdated write loses to one that has stalled, whose retry then succeeds.
+    if (other.datedAfter !== null && write.hasToken && write.startedAt < other.acknowledgedAt) continue
     const condition = JSON.stringify(precondition)
     world.violations.add('G27', `${describe(write)} and ${describe(other)} of ${key.name} both passed ${condition}`)
   }

@@ -3,6 +3,8 @@
 // timestamp.
 
 import { compareDots, formatDot } from '../../../core/causality/dot.ts'
+import { expiryTimestampOf, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
+import { greatestTimestamp } from '../../../core/causality/version.ts'
 import type { KeyState } from '../../../core/causality/key-state.ts'
 import { effectiveQuorum } from '../../../core/quorum/level.ts'
 import type { KeyHistory, WriteRecord } from '../../evidence/history.ts'
@@ -49,6 +51,7 @@ export function checkWriteOrder(world: World, { key, write, outcome, startedAt, 
 export function checkTimestamp(world: World, key: KeyHistory, write: WriteRecord, keyState: KeyState): void {
   const [version] = keyState.versions
   if (!version || key.conflict !== 'lww' || lossOf(world, key, write.startedAt)) return
+  checkBackdating(world, key, write, keyState)
   for (const seen of key.writes) {
     for (const { dot, timestamp } of seen.attempts.values()) {
       if (seen === write || timestamp < version.timestamp || !seen.names(keyState.seen, dot)) continue
@@ -59,6 +62,20 @@ export function checkTimestamp(world: World, key: KeyHistory, write: WriteRecord
       )
     }
   }
+}
+
+/** A backdated write must directly follow what it replaces, or it could beat a later write that it has not seen. */
+function checkBackdating(world: World, key: KeyHistory, write: WriteRecord, { versions, seen }: KeyState): void {
+  if (write.datedAfter === null) return
+  // A conditional write replaces what it finds, which may be a dead version that only one primary has not purged.
+  const found = write.isConditional ? key.writes.filter((other) => other !== write) : []
+  const timestamps = found.flatMap(({ attempts, kind, ttlMs }) =>
+    [...attempts.values()]
+      .filter(({ dot }) => seen.has(dot) || (write.kind === 'put' && (kind === 'delete' || ttlMs !== null)))
+      .map(({ timestamp }) => expiryTimestampOf(timestamp)),
+  )
+  if (greatestTimestamp(versions) <= timestampAfter(Math.max(write.datedAfter, ...timestamps))) return
+  world.violations.add('G16', `${describe(write)} of ${key.name} is not dated just after what it replaces`)
 }
 
 /** Once the clocks are right and all primaries are reachable and complete, no write is refused for its timestamp. */
