@@ -14,7 +14,7 @@ import type { ClusterConnection } from './cluster-connection.ts'
 import type { Warn } from './environment.ts'
 import { type MirrorParts, refuseClearedSource } from './mirror-loop.ts'
 import type { Head } from './mirror-state.ts'
-import { generationOf } from './mirror-target.ts'
+import { generationOf } from './mirror-bucket.ts'
 
 const KEPT_SETTINGS = settingsWhere(({ moves }) => moves)
 const QUORUM_SETTINGS = ['r', 'w', 'sloppy']

@@ -35,7 +35,8 @@ import type { Warn } from './environment.ts'
 import { valuesIn } from './key-store.ts'
 import { followedIn, SettingsFollower } from './mirror-settings.ts'
 import type { MirrorState, StateStore } from './mirror-state.ts'
-import { generationOf, type MirrorTarget, standbyStateOf } from './mirror-target.ts'
+import { generationOf, standbyStateOf } from './mirror-bucket.ts'
+import type { MirrorTarget } from './mirror-target.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
 
 /** The mirror's access to its source or its target. With `--into`, both may be in the same cluster. */

@@ -12,7 +12,7 @@ import { quote } from '../command/text.ts'
 import type { Settings } from './buckets.ts'
 import type { ClusterConnection } from './cluster-connection.ts'
 import type { Warn } from './environment.ts'
-import { standbyStateOf } from './mirror-target.ts'
+import { standbyStateOf } from './mirror-bucket.ts'
 import { textOf } from './setting-changes.ts'
 
 const FOLLOWED = ['ttlSeconds', 'quotaBytes'] as const

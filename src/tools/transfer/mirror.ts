@@ -11,7 +11,8 @@ import type { Warn } from './environment.ts'
 import { claimTarget, lookUpNamedTarget } from './mirror-into.ts'
 import { MirrorLoop, type MirrorOptions, type MirrorParts, refuseSourceWithLoss, type Side } from './mirror-loop.ts'
 import { type Head, type MirrorState, namedSourceId, StateStore } from './mirror-state.ts'
-import { MirrorTarget, prepareTarget, requireStandby } from './mirror-target.ts'
+import { prepareTarget, requireStandby } from './mirror-bucket.ts'
+import { MirrorTarget } from './mirror-target.ts'
 
 const NO_STATE = { cursor: null, doubts: [], skipped: [], syncedAtMs: null }
 

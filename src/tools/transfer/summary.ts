@@ -1,6 +1,6 @@
 // Counts what a transfer has done, and words it for progress lines and summaries.
 
-import type { Outcome } from './bucket-writer.ts'
+import type { Outcome } from './record-job.ts'
 import type { Environment } from './environment.ts'
 
 export class Stopwatch {

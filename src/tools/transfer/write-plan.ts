@@ -2,6 +2,10 @@
 // is never written again, which is what makes an import or a restore safe to repeat.
 
 import type { Value } from '../../support/export-record.ts'
+import { isBatchable } from './key-store.ts'
+
+/** The allowed error of an expiry that was sent as a TTL, and the allowed skew between a node's clock and this one. */
+const TTL_TOLERANCE_MS = 5_000
 
 /** What happens to a key that holds a value which the record lacks: it gets siblings, is replaced or is left alone. */
 export type Policy = 'add' | 'replace' | 'keep'
@@ -22,7 +26,7 @@ export function planWrite(
   wanted: readonly Value[],
   stored: readonly Value[],
   policy: Policy,
-  hasSameExpiry: (wanted: Value, stored: Value) => boolean,
+  keepsExpiry: (wanted: Value, stored: Value) => boolean,
   hasSameContent: (wanted: Value, stored: Value) => boolean = hasSameBytes,
 ): WritePlan {
   // Siblings may be equal, so each stored value matches only once.
@@ -31,7 +35,7 @@ export function planWrite(
     const at = others.findIndex(matches)
     return at >= 0 && others.splice(at, 1).length > 0
   }
-  const inexact = wanted.filter((one) => !takeMatch((other) => hasSameContent(one, other) && hasSameExpiry(one, other)))
+  const inexact = wanted.filter((one) => !takeMatch((other) => hasSameContent(one, other) && keepsExpiry(one, other)))
   const missing = inexact.filter((one) => !takeMatch((other) => hasSameContent(one, other)))
   const hasOthers = others.length > 0
   const hasOtherExpiry = missing.length < inexact.length
@@ -48,14 +52,25 @@ export function planWrite(
 export function areOldestOf(
   wanted: readonly Value[],
   stored: readonly Value[],
-  hasSameExpiry: (wanted: Value, stored: Value) => boolean,
+  keepsExpiry: (wanted: Value, stored: Value) => boolean,
 ): boolean {
   return stored.every(
-    (held, at) => wanted[at] !== undefined && hasSameBytes(wanted[at], held) && hasSameExpiry(wanted[at], held),
+    (held, at) => wanted[at] !== undefined && hasSameBytes(wanted[at], held) && keepsExpiry(wanted[at], held),
   )
 }
 
-function hasSameBytes(a: Value, b: Value): boolean {
+/** Only a batch stores an expiry to the millisecond. A single request sends a TTL. */
+export function hasSameExpiry(wanted: Value, stored: Value): boolean {
+  const [one, other] = [wanted.expiresAtMs ?? Infinity, stored.expiresAtMs ?? Infinity]
+  return one === other || (Math.abs(one - other) <= TTL_TOLERANCE_MS && !isBatchable(wanted))
+}
+
+/** Whether a node may take the value for expired. */
+export function isDue({ expiresAtMs }: Value): boolean {
+  return (expiresAtMs ?? Infinity) <= Date.now() + TTL_TOLERANCE_MS
+}
+
+export function hasSameBytes(a: Value, b: Value): boolean {
   const meta = new Map(b.meta)
   return (
     a.bytes.equals(b.bytes) &&

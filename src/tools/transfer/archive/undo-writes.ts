@@ -8,11 +8,10 @@ import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { escapeText, quote } from '../../command/text.ts'
 import type { Attempt } from '../attempt.ts'
 import { headersOf, readResults } from '../bucket-reader.ts'
-import { TTL_TOLERANCE_MS } from '../bucket-writer.ts'
 import { type Bucket, quotaHeadersFor } from '../buckets.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
-import { type Deletion, type Found, isBatchable, KeyStore, type Put } from '../key-store.ts'
-import { areOldestOf, planWrite, wantedValues } from '../write-plan.ts'
+import { type Deletion, type Found, KeyStore, type Put } from '../key-store.ts'
+import { areOldestOf, hasSameExpiry, planWrite, wantedValues } from '../write-plan.ts'
 
 /** A key's values in the earlier and the later point. */
 export interface Change {
@@ -27,12 +26,6 @@ export type Step = 'done' | 'changed' | Put | Deletion
 /** Whether two lists have the same values, apart from those that have expired by now. */
 export function areSame(a: readonly Value[], b: readonly Value[]): boolean {
   return planWrite(wantedValues(a, true), wantedValues(b, true), 'keep', hasSameExpiry).type === 'unchanged'
-}
-
-/** Only a batch stores an expiry to the millisecond. */
-function hasSameExpiry(a: Value, b: Value): boolean {
-  const [one, other] = [a.expiresAtMs ?? Infinity, b.expiresAtMs ?? Infinity]
-  return one === other || (!isBatchable(a) && Math.abs(one - other) <= TTL_TOLERANCE_MS)
 }
 
 /** Reads the keys, and yields what each needs next. */

@@ -77,10 +77,10 @@ async function writerOf(
     isPlain: dataTypeOf(String(source.settings['conflict'])) === null,
     // A prune promises the backup's exact records, and a fallback does not know which values a write must replace.
     ...(prune && { ordersSiblings: true }),
-    headers: {
+    headers: () => ({
       ...(prune && { 'quorate-sloppy': '?0' }),
       ...quotaHeadersFor(bucket.settings, keepSettings ? {} : source.settings),
-    },
+    }),
     dryRun: dryRun ? await checksOf(run, target) : undefined,
     onConversion: run.env.warn,
     onOutcome,

@@ -9,14 +9,14 @@
 // the delete carries the ETag, so a value that a client has written since stays, even if the delete is retried. The
 // record of a transaction is deleted last, and only if no key that the transaction may have written has stayed.
 
-import type { Failure } from '../../../clients/client/operations.ts'
 import { isRecordKey } from '../../../support/prefix-scope.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, quote } from '../../command/text.ts'
-import { fractionAt, headersOf, listPages, readResults } from '../bucket-reader.ts'
+import { fractionAt, listPages, readResults } from '../bucket-reader.ts'
 import type { Bucket } from '../buckets.ts'
 import type { Progress } from '../environment.ts'
-import { type Deletion, isAbsent, KeyStore, readInGroups } from '../key-store.ts'
+import { type KeyJob, runKeyJobs } from '../key-loop.ts'
+import { type Deletion, isAbsent } from '../key-store.ts'
 import { wantedValues } from '../write-plan.ts'
 import { writtenPrefixOf } from './key-filter.ts'
 import { LeftKeys } from './left-keys.ts'
@@ -186,39 +186,33 @@ export class Pruner {
 
   async #delete({ name, readLevels }: Bucket, deletions: readonly Deletion[], report: Report): Promise<void> {
     const { connection, options } = this.#run
-    const { w } = options
-    const inDoubt = new Set<string>()
-    let open = deletions
-    const last = await connection.retry(async (attempt) => {
-      const headers = { ...headersOf(readLevels, attempt.index), ...(w && { 'quorate-w': String(w) }) }
-      const store = new KeyStore(attempt, name, { headers })
-      const failed = new Map<string, Failure>()
-      const fail = (key: string, failure: Failure): void => {
-        if (failure.fault === 'request') report.add({ type: 'failed', reason: failure.message }, name, key)
-        else failed.set(key, failure)
-      }
-      const results = await store.delete(open)
-      const mismatched: string[] = []
-      for (const [at, result] of results.entries()) {
-        const key = open[at]?.key ?? ''
-        if (result.ok) report.addDeleted(name, key)
-        else if (result.code === 'precondition-failed' || isAbsent(result)) mismatched.push(key)
-        else fail(key, result)
-        if (!result.ok && result.outcome === 'unknown') inDoubt.add(key)
-      }
-      // Only a read tells a key that has a newer value from one that is gone already.
-      for await (const group of readInGroups(mismatched, store)) {
-        for (const [key, read] of group) {
-          if (isAbsent(read)) {
-            if (inDoubt.has(key)) report.addDeleted(name, key)
-          } else if (read.ok) this.#spare(name, key, report)
-          else fail(key, read)
-        }
-      }
-      open = open.filter(({ key }) => failed.has(key))
-      return [...failed.values()]
-    })
-    if (last !== null) for (const { key } of open) report.add({ type: 'failed', reason: last.message }, name, key)
+    const headers = { 'quorate-sloppy': '?0', ...(options.w && { 'quorate-w': String(options.w) }) }
+    const jobs = deletions.map((deletion) => this.#jobOf(name, deletion, report))
+    await runKeyJobs(connection, jobs, { bucket: name, levels: readLevels, headers })
+  }
+
+  #jobOf(bucket: string, deletion: Deletion, report: Report): KeyJob {
+    const { key } = deletion
+    let isInDoubt = false
+    return {
+      key,
+      begin: () => deletion,
+      // The condition has failed, and only this read tells a key that has a newer value from one that is gone already.
+      afterRead: (reading) => {
+        if (reading === 'lost' || reading.values.length > 0) this.#spare(bucket, key, report)
+        else if (isInDoubt) report.addDeleted(bucket, key)
+        return 'done'
+      },
+      afterWrite() {
+        report.addDeleted(bucket, key)
+        return 'done'
+      },
+      afterDoubt() {
+        isInDoubt = true
+        return deletion
+      },
+      fail: ({ message }) => report.add({ type: 'failed', reason: message }, bucket, key),
+    }
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { CommandError } from '../../command/exit-status.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
-import type { Outcome } from '../bucket-writer.ts'
+import type { Outcome } from '../record-job.ts'
 import { Stopwatch, Tally } from '../summary.ts'
 import { jsonOf, snapshotLines } from './contents.ts'
 import { sharesTarget } from './options.ts'
