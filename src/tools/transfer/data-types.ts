@@ -66,6 +66,12 @@ function collectionJson(type: 'set' | 'map', entries: Entries): string {
   return type === 'set' ? `[${items}]` : `{${items}}`
 }
 
+/** Null unless the value is a counter. */
+export function sumOf(value: Value): bigint | null {
+  const digits = entriesOf('counter', value)?.get('')
+  return digits === undefined ? null : BigInt(digits)
+}
+
 export function areEqual(type: DataType, a: Value, b: Value): boolean {
   const mine = entriesOf(type, a)
   const theirs = entriesOf(type, b)
@@ -74,9 +80,14 @@ export function areEqual(type: DataType, a: Value, b: Value): boolean {
 
 /**
  * Returns the increments or updates that turn `stored` into `wanted`. There may be several, because concurrent writes
- * can grow a value beyond what one request can carry.
+ * can grow a value beyond what one request can carry. `elements` says which wanted ones an update of a set or map writes.
  */
-export function changesOf(type: DataType, wanted: Value, stored: Value | undefined): Change[] {
+export function changesOf(
+  type: DataType,
+  wanted: Value,
+  stored: Value | undefined,
+  elements: 'all' | 'differing' = 'all',
+): Change[] {
   const next: Entries = entriesOf(type, wanted) ?? new Map()
   const held: Entries = (stored && entriesOf(type, stored)) ?? new Map()
   if (type === 'counter')
@@ -90,7 +101,9 @@ export function changesOf(type: DataType, wanted: Value, stored: Value | undefin
   }
   const removals = partsOf(new Map([...held.keys()].filter((name) => !next.has(name)).map((name) => [name, ''])))
   const last = removals.pop()
-  const parts = partsOf(next)
+  const parts = partsOf(
+    elements === 'all' ? next : new Map([...next].filter(([name, json]) => held.get(name) !== json)),
+  )
   const size = { elements: next.size, bytes: [...next].reduce((sum, entry) => sum + bytesOf(entry), 0) }
   // A value that the cluster will refuse is sent whole, so that no part of it is stored.
   const fits =

@@ -48,6 +48,7 @@ export interface Put extends Pick<Operation, 'key' | 'idempotencyKey' | 'context
 /** Deletes what a read has found. */
 export interface Deletion extends Pick<Found, 'etag'> {
   readonly key: string
+  readonly context?: string | undefined
 }
 
 type Reads = Map<string, Found | Failure>
@@ -167,8 +168,8 @@ export class KeyStore {
     return channel.explain(response.ok ? failureOfResponse(response) : response) as Failure
   }
 
-  #deleteOf({ key, etag }: Deletion): Operation {
-    return { op: 'delete', bucket: this.#bucket, key, ifMatch: etag }
+  #deleteOf({ key, etag, context }: Deletion): Operation {
+    return { op: 'delete', bucket: this.#bucket, key, ifMatch: etag, context }
   }
 
   #operationOf({ key, value, ttl, idempotencyKey, context, onlyIfAbsent, ifMatch, change }: Put): Operation {

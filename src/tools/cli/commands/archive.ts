@@ -21,7 +21,7 @@ export function register(command: Command, io: CommandIo): void {
       "only this bucket, or those that match a pattern such as 'acme.*' (repeatable)",
       collect,
     )
-    .option('--once', 'add one point, and exit')
+    .option('--once', 'add one point, or ask the running archive for one, and exit')
     .addHelpText(
       'after',
       `

@@ -1,7 +1,7 @@
 // Runs `quorate archive` until a signal, and serves its metric.
 
 import type { Command } from 'commander'
-import { Archiver } from '../../transfer/archive/archiver.ts'
+import { archiveOnce, Archiver } from '../../transfer/archive/archiver.ts'
 import { onSignals } from '../processes/guarded-command.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
 import type { MetricsFlags } from './metrics-flags.ts'
@@ -23,14 +23,15 @@ export async function runArchive(directory: string, command: Command, io: Comman
   const flags = command.optsWithGlobals<ArchiveFlags>()
   const { every = 60, keepAll, keep, retryFor, bucket: names = [] } = flags
   const [keepAllMs, keepMs] = [keepAll, keep].map((seconds) => seconds && seconds * 1000)
-  const options = { everyMs: every * 1000, retryMs: retryFor * 1000, keepAllMs, keepMs, names }
+  const options = { keepAllMs, keepMs, names }
   const env = { ...environmentOf(command, io), ...(flags.quiet && { note() {} }) }
-  await using archiver = await Archiver.open(directory, options, env)
   const stop = new AbortController()
   using cleanUp = new DisposableStack()
-  if (flags.metricsPort !== undefined) cleanUp.defer(await serveMetrics(flags, io, () => metricsOf(archiver)))
   cleanUp.defer(onSignals(io, () => stop.abort()))
-  await (flags.once ? archiver.once(stop.signal) : archiver.run(stop.signal))
+  if (flags.once) return await archiveOnce(directory, options, env, stop.signal)
+  await using archiver = await Archiver.open(directory, options, env)
+  if (flags.metricsPort !== undefined) cleanUp.defer(await serveMetrics(flags, io, () => metricsOf(archiver)))
+  await archiver.run({ everyMs: every * 1000, retryMs: retryFor * 1000 }, stop.signal)
 }
 
 async function metricsOf({ lastPointMs }: Archiver): Promise<string> {

@@ -7,7 +7,7 @@ import { counted, quote } from '../../command/text.ts'
 import { MAY_LACK_KEYS } from '../backup-format.ts'
 import { chooses, isPattern } from '../bucket-patterns.ts'
 import { holdsKeys } from '../bucket-reader.ts'
-import { isAtomicEntry, isCache, lookUpBucket } from '../buckets.ts'
+import { type BucketEntry, isAtomicEntry, isCache, lookUpBucket } from '../buckets.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { NoSnapshot, noteLosses, writeBuckets } from '../dump/passes.ts'
 import type { DumpRun } from '../dump/run.ts'
@@ -99,7 +99,7 @@ async function writePoint(
   const run: DumpRun = { file, destination, layout, options: {}, policy, connection, output, keeper, stopwatch, env }
   const position = await writeBuckets(run)
   const cursors = await afterListings(connection, parts.cursors, parts.followed)
-  const unmatched = await unmatchedNames(job, parts)
+  const unmatched = await unmatchedNames(connection, names, [...parts.buckets.values()], parts.repeats)
   await connection.confirm()
   await noteLosses(run, position)
   if (repeatsAtomic && previous?.isComplete === false) position.mayLackKeys = true
@@ -136,11 +136,17 @@ async function writePoint(
   return { point, bytes: output.bytes, durationMs, withoutFeed: withoutFeed.map((bucket) => bucket.name), unmatched }
 }
 
-async function unmatchedNames({ names, connection }: PointJob, { buckets, repeats }: PointLayout): Promise<string[]> {
-  const listed = [...buckets.keys(), ...repeats]
+/** Those of the names and patterns that match nothing in a point with these buckets and repeats. */
+export async function unmatchedNames(
+  connection: ClusterConnection,
+  names: readonly string[],
+  buckets: readonly BucketEntry[],
+  repeats: readonly string[],
+): Promise<string[]> {
+  const listed = [...buckets.map(({ name }) => name), ...repeats]
   const isMatched = async (name: string): Promise<boolean> => {
     if (isPattern(name)) return listed.some((bucket) => chooses([name], bucket))
-    if (repeats.includes(name) || buckets.get(name)?.configured === true) return true
+    if (repeats.includes(name) || buckets.some((one) => one.name === name && one.configured)) return true
     return await holdsKeys(connection, await lookUpBucket(connection, name))
   }
   const unmatched: string[] = []

@@ -8,14 +8,13 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DirectoryInUse, lockExisting } from '../../../server/io/directory-lock.ts'
 import { syncParents } from '../../../server/io/sync-folder.ts'
-import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { EXIT } from '../../command/exit-status.ts'
 import { unwritableFile } from '../../command/file-errors.ts'
-import { quote } from '../../command/text.ts'
 
 const SQLITE_BUSY = 5
 
-/** Creates the directory if it is missing. */
-export async function lockArchive(path: string): Promise<AsyncDisposable> {
+/** Creates the directory if it is missing. Returns null if another command holds the lock. */
+export async function lockArchive(path: string): Promise<AsyncDisposable | null> {
   await using held = new AsyncDisposableStack()
   try {
     await mkdir(path, { recursive: true, mode: 0o700 })
@@ -26,8 +25,7 @@ export async function lockArchive(path: string): Promise<AsyncDisposable> {
     return held.move()
   } catch (error) {
     const isBusy = error instanceof Error && 'errcode' in error && error.errcode === SQLITE_BUSY
-    if (isBusy || error instanceof DirectoryInUse)
-      throw new CommandError(`another "quorate archive" is adding points to ${quote(path)}`)
+    if (isBusy || error instanceof DirectoryInUse) return null
     throw unwritableFile(path, error, EXIT.usage)
   }
 }

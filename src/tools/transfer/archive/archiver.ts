@@ -1,23 +1,30 @@
 // Runs `quorate archive`: holds the directory, drops expired points, and adds new ones at a pace that spares the nodes.
 
+import { stat } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { asResult, CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { type Environment, NO_PROGRESS } from '../environment.ts'
 import { BrokenInput } from '../input/item.ts'
-import { type AddedPoint, addPoint } from './add-point.ts'
+import { type AddedPoint, addPoint, unmatchedNames } from './add-point.ts'
 import { lockArchive } from './archive-lock.ts'
 import { rowOf } from './history.ts'
-import { Archive, nameOf, type Retention } from './points.ts'
+import { type PointAnswer, POLL_MS, pointOrLock, PointRequests } from './point-requests.ts'
+import { Archive, covers, nameOf, type Point, type Retention } from './points.ts'
 import { expiredAmong } from './schedule.ts'
 
 export interface ArchiveOptions {
   readonly keepAllMs: number | undefined
   readonly keepMs: number | undefined
+  readonly names: readonly string[]
+  /** Whether the points that are past their time stay. */
+  readonly keepsExpired?: boolean
+}
+
+export interface Pace {
   readonly everyMs: number
   /** `--retry-for`. */
   readonly retryMs: number
-  readonly names: readonly string[]
 }
 
 /** A point starts no sooner after the one before than this many times that one's duration. */
@@ -29,6 +36,69 @@ const NAMES_SHOWN_MAX = 10
 /** The archive is of another cluster, so no retry can help. */
 class OtherCluster extends CommandError {}
 
+/** Adds one point, or asks the running archive for it, and reports it. */
+export async function archiveOnce(
+  path: string,
+  options: ArchiveOptions,
+  env: Environment,
+  signal: AbortSignal,
+): Promise<void> {
+  const lock = await pointOrLock(path, env, signal)
+  const { point, bytes, unmatched } = await (typeof lock === 'string'
+    ? checkedAnswer(path, lock, options, env)
+    : Archiver.addOne(path, lock, options, env, signal))
+  await env.summarize({ ...rowOf(point), bytes }, describe({ point, bytes }))
+  if (!point.isComplete) throw new CommandError('the point is saved, but it may lack keys')
+  if (unmatched.length > 0) throw new CommandError(`the point is saved, but ${unmatchedWarning(unmatched)}`)
+  if (point.repeats.length > 0)
+    throw new CommandError('the point is saved, but its atomic buckets are not current', EXIT.quorumNotMet)
+}
+
+/** The running archive has its own `--url` and `--bucket`, so its point may not be the one that was asked for. */
+async function checkedAnswer(
+  path: string,
+  name: string,
+  { names }: ArchiveOptions,
+  env: Environment,
+): Promise<Pick<AddedPoint, 'point' | 'bytes' | 'unmatched'>> {
+  const archive = await Archive.open(path)
+  const point = pointNamed(archive, name)
+  await using connection = await env.connect()
+  requireSameCluster(archive, connection.clusterId)
+  const others = names.filter((one) => !covers(point, one)).map(quote)
+  if (others.length > 0)
+    throw new CommandError(
+      `the running archive has added a point, but its --bucket leaves out ${others.join(', ')}; change that, or use another directory`,
+    )
+  const unmatched = await unmatchedNames(connection, names, await archive.bucketsOf(point), point.repeats)
+  return { point, bytes: (await stat(archive.pathOf(name))).size, unmatched }
+}
+
+/** Gets a new point of the archive's buckets, from the running archive or by itself. It drops no old point. */
+export async function getPoint(earlier: Archive, env: Environment): Promise<{ archive: Archive; point: Point }> {
+  const { path, points } = earlier
+  const { names, retention } = points.at(-1) as Point
+  const lock = await pointOrLock(path, env)
+  const options = { ...retention, names, keepsExpired: true }
+  const name = typeof lock === 'string' ? lock : nameOf((await Archiver.addOne(path, lock, options, env)).point)
+  const archive = await Archive.open(path)
+  return { archive, point: pointNamed(archive, name) }
+}
+
+function pointNamed(archive: Archive, name: string): Point {
+  const point = archive.points.find((one) => nameOf(one) === name)
+  if (point === undefined) throw new CommandError(`the new point ${archive.quoted(name)} has disappeared`)
+  return point
+}
+
+function requireSameCluster({ path, points }: Archive, actual: string): void {
+  const clusterId = points.at(-1)?.clusterId ?? actual
+  if (clusterId === actual) return
+  throw new OtherCluster(
+    `${quote(path)} is the archive of the cluster ${quote(clusterId)}, but the address leads to ${quote(actual)}; check --url, or archive that cluster in another directory`,
+  )
+}
+
 export class Archiver implements AsyncDisposable {
   readonly #archive: Archive
   readonly #lock: AsyncDisposable
@@ -37,8 +107,31 @@ export class Archiver implements AsyncDisposable {
   readonly #env: Environment
 
   static async open(path: string, options: ArchiveOptions, env: Environment): Promise<Archiver> {
+    const lock = await lockArchive(path)
+    if (lock === null) throw new CommandError(`another "quorate archive" is adding points to ${quote(path)}`)
+    return await Archiver.#holding(path, lock, options, env)
+  }
+
+  /** Releases the lock afterwards. */
+  static async addOne(
+    path: string,
+    lock: AsyncDisposable,
+    options: ArchiveOptions,
+    env: Environment,
+    signal: AbortSignal = new AbortController().signal,
+  ): Promise<AddedPoint> {
+    await using archiver = await Archiver.#holding(path, lock, options, env)
+    return await archiver.#add(env, signal)
+  }
+
+  static async #holding(
+    path: string,
+    lock: AsyncDisposable,
+    options: ArchiveOptions,
+    env: Environment,
+  ): Promise<Archiver> {
     await using onFailure = new AsyncDisposableStack()
-    const lock = onFailure.use(await lockArchive(path))
+    onFailure.use(lock)
     const archive = await Archive.open(path)
     for (const flaw of archive.flaws) env.warn(flaw)
     onFailure.move()
@@ -64,18 +157,9 @@ export class Archiver implements AsyncDisposable {
     return point === undefined ? 0 : Date.parse(point.startedAt)
   }
 
-  async once(signal: AbortSignal): Promise<void> {
-    const added = await this.#add(this.#env, signal)
-    const { point, bytes } = added
-    await this.#env.summarize({ ...rowOf(point), bytes }, describe(added))
-    if (!point.isComplete) throw new CommandError('the point is saved, but it may lack keys')
-    if (point.repeats.length > 0)
-      throw new CommandError('the point is saved, but its atomic buckets are not current', EXIT.quorumNotMet)
-  }
-
   /** Adds points until the signal. A warning is not repeated while its cause lasts. */
-  async run(signal: AbortSignal): Promise<void> {
-    const { everyMs, retryMs } = this.#options
+  async run({ everyMs, retryMs }: Pace, signal: AbortSignal): Promise<void> {
+    const requests = new PointRequests(this.#archive.path)
     let earlierWarnings = new Set<string>()
     while (!signal.aborted) {
       const startedAt = performance.now()
@@ -85,10 +169,14 @@ export class Archiver implements AsyncDisposable {
         warnings.add(line)
       }
       const env = { ...this.#env, warn, startProgress: async () => NO_PROGRESS }
+      const asking = await requests.waiting()
       const added = await this.#add(env, signal).catch(asResult(CommandError))
       const elapsedMs = performance.now() - startedAt
+      // A command whose request stays unanswered adds the point itself, once this one has stopped.
+      if (!signal.aborted) await requests.answer(asking, answerOf(added))
       if (!(added instanceof CommandError)) {
         this.#env.note(describe(added))
+        if (added.unmatched.length > 0) warn(unmatchedWarning(added.unmatched))
         if (PACE * added.durationMs > everyMs) warn(delayWarning(added))
       } else if (added instanceof OtherCluster) throw added
       else if (!signal.aborted) warn(added.message)
@@ -96,7 +184,7 @@ export class Archiver implements AsyncDisposable {
       // An attempt that has failed may have spent `retryMs` on waiting, which costs the nodes nothing.
       const busyMs = added instanceof CommandError ? elapsedMs - retryMs : added.durationMs
       const pauseMs = Math.max(PAUSE_MS_MIN, everyMs - elapsedMs, (PACE - 1) * busyMs)
-      await delay(pauseMs, undefined, { signal }).catch(() => {})
+      await rest(pauseMs, requests, signal)
     }
   }
 
@@ -106,11 +194,7 @@ export class Archiver implements AsyncDisposable {
     await this.#cleanUp()
     await using connection = await env.connect()
     connection.hasLowPriority = true
-    const clusterId = archive.points.at(-1)?.clusterId ?? connection.clusterId
-    if (clusterId !== connection.clusterId)
-      throw new OtherCluster(
-        `${quote(archive.path)} is the archive of the cluster ${quote(clusterId)}, but the address leads to ${quote(connection.clusterId)}; check --url, or archive that cluster in another directory`,
-      )
+    requireSameCluster(archive, connection.clusterId)
     const abort = (): void => connection.abort()
     signal.addEventListener('abort', abort)
     try {
@@ -129,6 +213,7 @@ export class Archiver implements AsyncDisposable {
 
   async #cleanUp(): Promise<void> {
     await this.#archive.removeUnfinished()
+    if (this.#options.keepsExpired) return
     for (const point of expiredAmong(this.#archive.points, this.#retention)) await this.#archive.remove(point)
   }
 
@@ -137,7 +222,24 @@ export class Archiver implements AsyncDisposable {
   }
 }
 
-function describe({ point, bytes }: AddedPoint): string {
+/** Ends early if a command asks for a point. */
+async function rest(pauseMs: number, requests: PointRequests, signal: AbortSignal): Promise<void> {
+  const endsAt = performance.now() + pauseMs
+  do await delay(Math.min(POLL_MS, Math.max(0, endsAt - performance.now())), undefined, { signal }).catch(() => {})
+  while (!signal.aborted && performance.now() < endsAt && (await requests.waiting()).length === 0)
+}
+
+function answerOf(added: AddedPoint | CommandError): PointAnswer {
+  return added instanceof CommandError
+    ? { message: added.message, status: added.status }
+    : { point: nameOf(added.point) }
+}
+
+function unmatchedWarning(names: readonly string[]): string {
+  return `no bucket with keys or settings matches ${names.map(quote).join(' or ')}; check --bucket`
+}
+
+function describe({ point, bytes }: Pick<AddedPoint, 'point' | 'bytes'>): string {
   const { changed, deleted } = rowOf(point)
   return `the point of ${point.startedAt} has ${changed} changed and ${counted(deleted, 'deleted key')}: ${counted(bytes, 'byte')} in ${nameOf(point)}`
 }

@@ -33,6 +33,7 @@ interface Head extends Entry {
 /** The lines of a key that differs between two chains. One is missing if its chain has no line for the key. */
 export interface ChangedLines {
   readonly key: string
+  readonly position: KeyPosition
   readonly before: Buffer | undefined
   readonly after: Buffer | undefined
 }
@@ -188,7 +189,7 @@ export async function* changesBetween(
     }
     if (lines.before) before = (await befores.next()).value
     if (lines.after) after = (await afters.next()).value
-    if (!(lines.before && lines.after?.equals(lines.before))) yield { key, ...lines }
+    if (!(lines.before && lines.after?.equals(lines.before))) yield { key, position: first.position, ...lines }
   }
 }
 

@@ -1,13 +1,14 @@
 // What `quorate history` shows: an archive's points with their numbers of changes, or the states of one key.
 
 import { asResult } from '../../command/exit-status.ts'
+import { chooses } from '../bucket-patterns.ts'
 import { keyOf } from '../differential/lines.ts'
 import type { Warn } from '../environment.ts'
 import { BrokenChain, ChainReader, holdsBucket, isRecord, openChain } from './chain.ts'
 import { type Archive, covers, isDaily, nameOf, type Point, type PointFile } from './points.ts'
 
 /** In milliseconds. */
-export interface Stretch {
+export interface TimeRange {
   readonly from?: number | undefined
   readonly to?: number | undefined
 }
@@ -29,14 +30,32 @@ export interface KeyState extends Pick<Point, 'startedAt' | 'endedAt'> {
 const IN_BASE = Symbol('in base')
 type Found = string | null | typeof IN_BASE | BrokenChain
 
-export function pointsWithin({ points }: Archive, { from = -Infinity, to = Infinity }: Stretch): Point[] {
+export function pointsWithin({ points }: Archive, { from = -Infinity, to = Infinity }: TimeRange): Point[] {
   return points.filter(({ startedAt, endedAt }) => Date.parse(endedAt) >= from && Date.parse(startedAt) <= to)
 }
 
-/** With a bucket, it counts only that one's keys. */
+/** Whether the name or pattern matches a bucket that had keys or settings in some point. */
+export async function hasBucket(archive: Archive, name: string): Promise<boolean> {
+  const withKeys = ({ changes, sizes }: Point): { bucket: string }[] => [
+    ...changes,
+    ...sizes.filter(({ keys }) => keys > 0),
+  ]
+  if (archive.points.some((point) => withKeys(point).some(({ bucket }) => chooses([name], bucket)))) return true
+  for (const point of archive.points.toReversed())
+    if ((await archive.bucketsOf(point)).some((bucket) => bucket.configured && chooses([name], bucket.name)))
+      return true
+  return false
+}
+
+/** Whether the point may have a bucket that the name or pattern matches. */
+export function mayHave(point: Point, name: string): boolean {
+  return covers(point, name) || point.names.some((one) => chooses([name], one))
+}
+
+/** With a name or pattern, it counts only the keys of those buckets. */
 export function rowOf(point: Point, bucket?: string): PointRow {
   const { startedAt, endedAt, repeats, isComplete } = point
-  const changes = point.changes.filter((one) => covers(point, one.bucket) && one.bucket === (bucket ?? one.bucket))
+  const changes = point.changes.filter((one) => covers(point, one.bucket) && chooses([bucket ?? '*'], one.bucket))
   const changed = changes.reduce((sum, one) => sum + one.changed, 0)
   const deleted = changes.reduce((sum, one) => sum + one.deleted, 0)
   return { startedAt, endedAt, changed, deleted, file: nameOf(point), isDaily: isDaily(point), repeats, isComplete }

@@ -1,6 +1,7 @@
 // The files of an archive (../README.md). Each point has a backup file and a description. The description is synced
 // first, and the point exists once its backup file has its final name.
 
+import { randomUUID } from 'node:crypto'
 import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
@@ -10,7 +11,9 @@ import { dateTimeMsOf } from '../../../support/date-time.ts'
 import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
 import { unreadableFile, unwritableFile } from '../../command/file-errors.ts'
 import { escapeText, quote } from '../../command/text.ts'
+import { outlineOfFile } from '../backup-format.ts'
 import { chooses } from '../bucket-patterns.ts'
+import type { BucketEntry } from '../buckets.ts'
 import type { Warn } from '../environment.ts'
 
 export interface PointFile {
@@ -176,6 +179,11 @@ export class Archive {
     return `${number}-${compactTime(Date.now())}.${type}`
   }
 
+  /** The buckets in the header of the point's own file. None if that cannot be read. */
+  async bucketsOf(point: Point): Promise<readonly BucketEntry[]> {
+    return (await outlineOfFile(this.pathOf(nameOf(point))))?.header.buckets ?? []
+  }
+
   /** None if the point's description cannot be read. */
   async cursorsOf(name: string): Promise<Cursors> {
     return new Map((await this.#read(name).catch(() => null))?.cursors)
@@ -244,8 +252,13 @@ export class Archive {
 }
 
 /** A time for a file's name, such as 20270108T203000Z. */
-export function compactTime(timeMs: number): string {
+function compactTime(timeMs: number): string {
   return new Date(timeMs).toISOString().replaceAll(/[-:]|\.\d+/g, '')
+}
+
+/** The present time for a file's name, with a random part that sets it apart from other commands' files. */
+export function uniqueTime(): string {
+  return `${compactTime(Date.now())}-${randomUUID().slice(0, 8)}`
 }
 
 /** A copy of a running archive can have a point's file under both names. */

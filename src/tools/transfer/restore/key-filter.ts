@@ -19,7 +19,7 @@ export class KeyFilter {
   readonly #databases: ReadonlySet<string>
 
   static async of(options: Pick<RestoreOptions, 'prefix' | 'into' | 'verify'>, env: Environment): Promise<KeyFilter> {
-    const reported = options.prefix === undefined || options.verify ? [] : await askForDatabases(env)
+    const reported = !options.prefix || options.verify ? [] : await askForDatabases(env)
     // The node leaves out the databases that the token may not read, which may be the backup's source.
     return new KeyFilter(options, new Set(new Map([...bucketsOf([]), ...reported]).values()))
   }

@@ -2,6 +2,7 @@
 
 import { CommandError } from '../../command/exit-status.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
+import { type Example, lineOfCount, offerExample } from '../examples.ts'
 import type { Outcome } from '../record-job.ts'
 import { Stopwatch, Tally } from '../summary.ts'
 import { jsonOf, snapshotLines } from './contents.ts'
@@ -12,8 +13,6 @@ import type { RestoreTarget } from './settings.ts'
 
 /** The most keys of one kind that warnings name; the rest are only counted. */
 const WARNINGS_MAX = 10
-/** The most keys of one kind that a dry run shows. */
-const EXAMPLES_MAX = 5
 
 /** What can happen to a key, by its name in the JSON summary, with the words of a dry run. */
 const EFFECTS = [
@@ -25,11 +24,6 @@ const EFFECTS = [
 ] as const
 
 type Effect = (typeof EFFECTS)[number][0]
-
-interface Example {
-  readonly bucket: string
-  readonly key: string
-}
 
 export class Report {
   readonly tally: Tally
@@ -70,13 +64,8 @@ export class Report {
       this.#run.env.warn(`${subjectOf(bucket, key)} was written during the restore, so it is not deleted`)
   }
 
-  /** Keeps the keys that sort first as examples, so that the examples do not depend on the order of the answers. */
   #offer(effect: Effect, bucket: string, key: string): void {
-    const examples = this.#examples[effect]
-    const last = examples[EXAMPLES_MAX - 1]
-    if (last !== undefined && last.key <= key) return
-    examples.splice(examples.findLastIndex((other) => other.key <= key) + 1, 0, { bucket, key })
-    if (examples.length > EXAMPLES_MAX) examples.pop()
+    offerExample(this.#examples[effect], bucket, key)
   }
 
   get counts(): Record<Effect | 'keys' | 'stored' | 'expired' | 'failed', number> {
@@ -144,13 +133,8 @@ export class Report {
     const lines = [
       `${counts.stored} of ${counted(counts.keys, 'key')} would be restored into ${counted(buckets, 'bucket')}; nothing was changed`,
     ]
-    for (const [effect, words] of EFFECTS) {
-      const shown = this.#examples[effect].map(
-        ({ bucket, key }) => quote(key) + (buckets > 1 ? ` in ${quote(bucket)}` : ''),
-      )
-      if (counts[effect] > shown.length) shown.push('…')
-      lines.push(`  ${counts[effect]} ${words}${shown.length > 0 ? ': ' : ''}${shown.join(', ')}`)
-    }
+    for (const [effect, words] of EFFECTS)
+      lines.push(lineOfCount(counts[effect], words, this.#examples[effect], buckets > 1))
     lines.push(`  ${counts.expired} expired, ${counts.failed} would fail`)
     return lines
   }

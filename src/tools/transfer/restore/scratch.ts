@@ -1,4 +1,4 @@
-// A set and a list in temporary files, so that the memory of a prune does not grow with the number of keys.
+// A set and a list in temporary files, so that the memory of a command does not grow with the number of keys.
 //
 // Their small reads and writes are synchronous: they reach the page cache, and take less time than a promise would.
 
@@ -36,10 +36,12 @@ export class ScratchSet {
     this.#slots = 2 * capacity + 1
   }
 
-  add(text: string): void {
-    const { digest, position } = this.#find(text)
+  /** Returns whether the text is new. */
+  add(text: string): boolean {
+    const { digest, position, isPresent } = this.#find(text)
     const written = onDisk(() => writeSync(this.#fd, digest, 0, SLOT_BYTES, position))
     if (written < SLOT_BYTES) fail(new Error('a write was cut short'))
+    return !isPresent
   }
 
   has(text: string): boolean {
@@ -102,6 +104,6 @@ function onDisk<T>(access: () => T): T {
 
 function fail(error: unknown): never {
   throw new CommandError(
-    `the restore cannot keep its list of keys in the temporary folder ${quote(tmpdir())}: ${escapeText(reasonOf(error))}; set TMPDIR to a writable folder with room for it`,
+    `the command cannot keep its list of keys in the temporary folder ${quote(tmpdir())}: ${escapeText(reasonOf(error))}; set TMPDIR to a writable folder with room for it`,
   )
 }

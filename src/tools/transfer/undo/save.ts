@@ -1,38 +1,35 @@
 // Saves the values that `undo` will replace or delete, as a backup in the archive's directory.
 
-import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { CommandError } from '../../command/exit-status.ts'
+import { withRoom } from '../archive/add-point.ts'
+import { uniqueTime } from '../archive/points.ts'
 import { bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
-import type { ClusterConnection } from '../cluster-connection.ts'
-import { backupLayout } from '../dump/layout.ts'
 import type { Environment } from '../environment.ts'
 import { openOutput } from '../output.ts'
-import { withRoom } from './add-point.ts'
-import { type Archive, compactTime } from './points.ts'
-import type { BucketUndo } from './undo-bucket.ts'
+import { replacedLines } from './bucket-undo.ts'
+import type { BucketPlan, UndoRun } from './plan.ts'
 
 /** A small undo may use the room that the archive leaves free, so that it works while the archive is paused. */
 const UNCHECKED_BYTES = 1024 * 1024
 
 /** Returns the path of the backup. */
-export async function saveReplaced(
-  archive: Archive,
-  connection: ClusterConnection,
-  undos: readonly BucketUndo[],
-  env: Environment,
-): Promise<string> {
-  const path = archive.pathOf(`before-undo-${compactTime(Date.now())}-${randomUUID().slice(0, 8)}.backup`)
-  const names = undos.map(({ bucket }) => bucket.name)
-  const { buckets } = await backupLayout(names, false).list(connection)
+export async function saveReplaced(run: UndoRun, plans: readonly BucketPlan[], env: Environment): Promise<string> {
+  const { archive, connection } = run
+  const path = archive.pathOf(`before-undo-${uniqueTime()}.backup`)
+  const buckets = plans.map(({ target: { bucket, isConfigured } }) => ({
+    name: bucket.name,
+    configured: isConfigured,
+    settings: bucket.settings,
+  }))
   const header = { startedAt: new Date().toISOString(), clusterId: connection.clusterId, buckets, snapshot: false }
   const encode = withRoom(archive.path, compress, UNCHECKED_BYTES)
   try {
     await using output = await openOutput({ type: 'file', path, [Symbol.asyncDispose]: async () => {} }, '', false, env)
     await output.write(await encode(headerLine({ ...header, isExcerpt: true })))
-    for (const undo of undos) {
-      await output.write(await encode(bucketLine(undo.bucket.name)))
-      for await (const lines of undo.replacedLines()) await output.write(await encode(lines))
+    for (const plan of plans) {
+      await output.write(await encode(bucketLine(plan.target.bucket.name)))
+      for await (const lines of replacedLines(run, plan)) await output.write(await encode(lines))
     }
     // With `partial`, a release that knows no excerpts refuses to prune by this file too.
     const caveats = { partial: true, salvaged: false, lost: 0, leftSnapshot: false, mayLackKeys: false }

@@ -1,0 +1,99 @@
+// Finds the keys of a stretch that differ from its later point in any point since.
+//
+// Reading each of those points whole would take far too long. But a point's own file has every key in which it differs
+// from its base. So if the base has been examined, that file is enough. Only a full backup, and a point whose base is
+// older than the stretch's end, are read whole.
+
+import { asResult } from '../../command/exit-status.ts'
+import { BrokenChain, ChainReader, type Entry, holdsBucket, isRecord, openChain } from '../archive/chain.ts'
+import { type Archive, covers, nameOf, type Point } from '../archive/points.ts'
+import { isUnchanged, linesOf, valuesIn } from '../archive/stretch-changes.ts'
+import type { Stretch } from '../archive/stretch.ts'
+import { type KeyPosition, precedes } from '../differential/lines.ts'
+import type { Warn } from '../environment.ts'
+import { KeySet } from './key-set.ts'
+
+/** The most points that one pass over the stretch has open. */
+const OPEN_POINTS_MAX = 64
+
+/** A cursor in the bucket's lines of one point. */
+interface Source {
+  readonly point: Point
+  /** If not, a key without a line is as in the point's base. */
+  readonly isWhole: boolean
+  readonly entries: AsyncGenerator<Entry, void>
+  next: Entry | void
+}
+
+export class LaterChanges {
+  readonly keys: KeySet = new KeySet()
+  readonly #stretch: Stretch
+  readonly #warn: Warn
+  /** The points in which every key of the stretch is as in the later point, or else is in `keys`. */
+  readonly #examined: Set<string>
+  #newest: string
+
+  constructor(stretch: Stretch, warn: Warn) {
+    this.#stretch = stretch
+    this.#warn = warn
+    this.#newest = nameOf(stretch.later.point)
+    this.#examined = new Set([this.#newest])
+  }
+
+  /** Examines the points that were added since the last call. */
+  async catchUp(archive: Archive): Promise<void> {
+    const points = archive.points.filter((point) => nameOf(point) > this.#newest)
+    while (points.length > 0) {
+      await using cleanUp = new AsyncDisposableStack()
+      const sources: Source[] = []
+      while (points.length > 0 && sources.length < OPEN_POINTS_MAX) {
+        const source = await this.#open(archive, points.shift() as Point, cleanUp)
+        if (source !== null) sources.push(source)
+      }
+      if (sources.length > 0) await this.#compareWith(sources)
+    }
+  }
+
+  /** Returns null if the point can show nothing new. */
+  async #open(archive: Archive, point: Point, cleanUp: AsyncDisposableStack): Promise<Source | null> {
+    const { bucket } = this.#stretch
+    const previous = this.#newest
+    const name = nameOf(point)
+    this.#newest = name
+    if (!covers(point, bucket)) return null
+    if (point.isComplete) this.#examined.add(name)
+    const followsExamined = this.#examined.has(previous) && Number.parseInt(name) === Number.parseInt(previous) + 1
+    if (followsExamined && point.changes.every((one) => one.bucket !== bucket)) return null
+
+    const [own, base] = point.files
+    const needsBase = base === undefined || !this.#examined.has(base.name)
+    const chain = await openChain(archive, needsBase ? point.files : [own], cleanUp).catch(asResult(BrokenChain))
+    if (chain instanceof BrokenChain) {
+      this.#examined.delete(name)
+      this.#warn(`${chain.message}; a change that only this point has cannot be seen`)
+      return null
+    }
+    const isWhole = needsBase || !chain.every((layer) => holdsBucket(layer, bucket))
+    const entries = cleanUp.use(new ChainReader(chain)).entriesOf(bucket)
+    return { point, isWhole, entries, next: (await entries.next()).value }
+  }
+
+  async #compareWith(sources: readonly Source[]): Promise<void> {
+    for await (const { index, position, after } of linesOf(this.#stretch)) {
+      for (const source of sources) {
+        while (source.next && precedes(source.next.position, position))
+          source.next = (await source.entries.next()).value
+        if (differs(source, position, after)) this.keys.add(index)
+      }
+    }
+  }
+}
+
+/** The source must have reached the position. */
+function differs({ point, isWhole, next }: Source, { key }: KeyPosition, after: Buffer | undefined): boolean {
+  const line = next && next.position.key === key ? next.line : undefined
+  if (line === undefined ? !isWhole : after?.equals(line)) return false
+  // An incomplete point also lacks the keys that it could not read.
+  if (!point.isComplete && !isRecord(line)) return false
+  return !isUnchanged(valuesIn(after), valuesIn(line), Date.parse(point.endedAt))
+}
