@@ -150,17 +150,32 @@ export async function runCli(
   return { status, ...collected }
 }
 
+const QUESTION_END = '[y/N]'
+
 /** Runs a command on a terminal, and answers its question with yes once `meanwhile` has run. */
 export async function agreeAfter(meanwhile: () => unknown, argv: readonly string[]): Promise<Ran> {
+  const ran = await agreeIfAsked(meanwhile, argv)
+  expect(ran.stderr).toContain(QUESTION_END)
+  return ran
+}
+
+/** Like `agreeAfter`, but the command may end without a question. */
+export async function agreeIfAsked(meanwhile: () => unknown, argv: readonly string[]): Promise<Ran> {
   const terminal = () => Object.assign(new PassThrough(), { isTTY: true, getColorDepth: () => 1 })
   const io = { env: {}, stdin: terminal(), stdout: new PassThrough(), stderr: terminal() }
+  const question = Promise.withResolvers<'asked'>()
   let stderr = ''
-  io.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()))
+  io.stderr.on('data', (chunk: Buffer) => {
+    stderr += chunk.toString()
+    if (stderr.includes(QUESTION_END)) question.resolve('asked')
+  })
+  const stdout = consumers.text(io.stdout)
   const running = run(argv, io)
-  await expect.poll(() => stderr).toContain('[y/N]')
-  await meanwhile()
+  if ((await Promise.race([question.promise, running])) === 'asked') await meanwhile()
   io.stdin.end('y\n')
-  return { status: await running, stdout: await consumers.text(io.stdout.end()), stderr }
+  const status = await running
+  io.stdout.end()
+  return { status, stdout: await stdout, stderr }
 }
 
 function closedPipe(): Writable {

@@ -1,0 +1,109 @@
+// What an undo has to do with each bucket and key. Where it cannot know what has happened, a key has several fates, and
+// the undo may choose any of them.
+
+import { isRecordKey } from '../../../../../src/support/prefix-scope.ts'
+import { areAmong, areSame, type Author, differences, type Mode, type Model, type Place } from './model.ts'
+import { type Point, reaches, valuesOf } from './model.ts'
+
+/** What the operator has asked for. */
+export interface Undo {
+  readonly earlier: Point
+  readonly later: Point
+  readonly buckets: readonly string[]
+  readonly prefix?: string | undefined
+  readonly keysFrom?: readonly string[] | undefined
+  readonly prune: boolean
+  readonly skipChanged: boolean
+}
+
+export type KeyFate =
+  /** The key gets its earlier values that are still live. */
+  | 'due'
+  /** It has those values, and needs no write. */
+  | 'back'
+  /** It has changed again, so it stays, and the status is 4. */
+  | 'changed'
+  /** It stays because it was created or is not in `--keys-from`. In an atomic bucket, that holds up the undo. */
+  | 'left'
+  /** It is the record of a transaction that is not undone whole. */
+  | 'kept-record'
+
+export type BucketFate =
+  | 'present'
+  | 'other-mode'
+  | 'comes-back'
+  | 'stays-deleted'
+  /** It is absent, and was deleted both within the stretch and after it. */
+  | 'unclear'
+
+export function stretchOf({ earlier, later }: Undo): string {
+  return `${earlier.startedAtMs} to ${later.startedAtMs}`
+}
+
+export function modeOf({ earlier, later }: Undo, bucket: string): Mode | undefined {
+  return (earlier.state.get(bucket) ?? later.state.get(bucket))?.settings.conflict
+}
+
+/** The keys of the stretch, within the buckets and the prefix. A record may belong to any prefix. */
+export function keysOf({ earlier, later, buckets, prefix = '' }: Undo): Place[] {
+  return differences(earlier.state, later.state, later.endedAtMs).filter(
+    ({ bucket, key }) => buckets.includes(bucket) && (key.startsWith(prefix) || isRecordKey(key)),
+  )
+}
+
+export function fateOfBucket(model: Model, { earlier, later }: Undo, bucket: string, atMs: number): BucketFate {
+  const modes = [earlier, later].flatMap(({ state }) => state.get(bucket)?.settings.conflict ?? [])
+  const current = model.stateAt(atMs).get(bucket)
+  if (current) return modes.every((mode) => mode === current.settings.conflict) ? 'present' : 'other-mode'
+  if (later.state.has(bucket)) return new Set(modes).size === 1 ? 'stays-deleted' : 'unclear'
+  return model.writesBetween(later.startedAtMs, atMs).some(({ after }) => after.has(bucket)) ? 'unclear' : 'comes-back'
+}
+
+/** A run of an undo, which knows of the writes and points before `atMs`. Values have expired until `nowMs`. */
+export interface View {
+  readonly model: Model
+  readonly undo: Undo
+  readonly author: Author
+  readonly atMs: number
+  readonly nowMs: number
+}
+
+/** `place` is one of `keysOf`. */
+export function fatesOfKey(view: View, place: Place): KeyFate[] {
+  const { earlier, later, prefix, keysFrom, prune, skipChanged } = view.undo
+  const fates = fatesIfChosen(view, place)
+  if (isRecordKey(place.key)) {
+    const isWhole = prefix === undefined && keysFrom === undefined && !skipChanged
+    return isWhole && !fates.includes('changed') ? fates : [...fates, 'kept-record']
+  }
+  const wasCreated = valuesOf(earlier.state, place, later.endedAtMs).length === 0
+  const isChosen = (prune || !wasCreated) && (keysFrom?.includes(place.key) ?? true)
+  if (isChosen) return fates
+  return fates.includes('back') ? ['left', 'back'] : ['left']
+}
+
+function fatesIfChosen({ model, undo, author, atMs, nowMs }: View, place: Place): KeyFate[] {
+  const { earlier, later } = undo
+  const mode = modeOf(undo, place.bucket)
+  const held = valuesOf(model.stateAt(atMs), place, nowMs)
+  const wanted = valuesOf(earlier.state, place, nowMs)
+  const isBack = areSame(held, wanted)
+  if (fateOfBucket(model, undo, place.bucket, atMs) === 'stays-deleted')
+    return isBack ? ['changed', 'back'] : ['changed']
+
+  const writes = model.writesBetween(later.startedAtMs, atMs).filter((write) => reaches(write, place))
+  const isOwn = (one: Author): boolean => one.stretch === stretchOf(undo)
+  if (writes.every((write) => isOwn(write.author))) return [isBack ? 'back' : 'due']
+
+  const pointsSince = model.points.filter((point) => point.startedAtMs > later.startedAtMs && point.endedAtMs < atMs)
+  const isVisible = [...pointsSince, { state: model.stateAt(atMs), endedAtMs: nowMs }].some(
+    ({ state, endedAtMs }) => !areSame(valuesOf(state, place, endedAtMs), valuesOf(later.state, place, endedAtMs)),
+  )
+  // After a run that may have written the key, nobody can tell its writes from equal ones of the application.
+  const mayLookOwn =
+    model.undos.some((one) => one !== author && isOwn(one)) || writes.some((write) => write.author === author)
+  if (isBack && mode !== 'atomic') return ['back']
+  if (isBack) return isVisible && !mayLookOwn ? ['changed'] : ['back', 'changed']
+  const looksHalfRestored = mayLookOwn && mode === 'siblings' && held.length > 0 && areAmong(held, wanted)
+  return isVisible && !looksHalfRestored ? ['changed'] : ['due', 'changed']
+}

@@ -1,0 +1,277 @@
+// The histories that the property plays: what an application writes, when time passes, and which commands an operator
+// runs. There are few keys and values, so that a key often returns to a value that it had before.
+
+import * as fc from 'fast-check'
+import type { Mode, Place, Settings } from './model.ts'
+
+/** Whether histories use `--to now`, a pattern in `--bucket`, `history --keys` and `--keys-from`. */
+const CHOOSES_KEYS: boolean = false
+
+export const SECOND_MS = 1000
+export const HOUR_MS = 3_600_000
+export const DAY_MS = 86_400_000
+
+export const TENANT = 'acme.'
+const BUCKETS = [`${TENANT}0`, `${TENANT}1`, 'globex.2']
+const KEYS = ['a/1', 'a/2', 'b/1']
+/** The keys of an atomic bucket that only transfers write. An absent one counts as 0, so their sum is always 0. */
+export const ACCOUNTS: readonly string[] = ['a/x', 'a/y', 'b/x']
+
+/** A write with `livesMs` expires at the next multiple of that time, so that two writes can have the same expiry. */
+export type KeyWrite = Place & { readonly livesMs: number | null } & (
+    | { readonly type: 'delete' | 'touch' }
+    | { readonly type: 'put' | 'add-sibling' | 'increment'; readonly value: number }
+    | { readonly type: 'add' | 'remove'; readonly element: string; readonly value: number }
+  )
+
+/** One transaction. With the amount `all`, it deletes the account that it empties. */
+export interface Transfer {
+  readonly type: 'transfer'
+  readonly bucket: string
+  readonly accounts: readonly string[]
+  readonly amount: number | 'all'
+  readonly hasIdempotencyKey: boolean
+}
+
+export type BucketWrite =
+  | { readonly type: 'clear-bucket' | 'delete-bucket'; readonly bucket: string }
+  /** It first deletes the bucket, if that exists. */
+  | { readonly type: 'create-bucket'; readonly bucket: string; readonly settings: Settings }
+
+export type ApplicationWrite = KeyWrite | Transfer | BucketWrite
+
+export interface Wait {
+  readonly type: 'wait'
+  readonly ms: number
+}
+
+/** The `count`-th call of one kind that a command makes. Most requests are GETs, so `post` counts all the others. */
+export interface Call {
+  readonly kind: 'request' | 'post' | 'directory'
+  readonly count: number
+}
+
+/** The command dies at this call, or with `isApplied` just after its effect. It is then run again. */
+export interface Stop extends Call {
+  readonly isApplied: boolean
+}
+
+/** What happens while a command runs. */
+export interface Meanwhile {
+  readonly before: Call | 'answer'
+  readonly steps: readonly Step[]
+}
+
+export interface PointStep {
+  readonly type: 'point'
+  readonly stop?: Stop | undefined
+  readonly meanwhile?: Meanwhile | undefined
+}
+
+/** A number that chooses a point is taken modulo the number of points that fit. */
+export interface UndoStep {
+  readonly type: 'undo'
+  readonly buckets: readonly string[] | 'pattern'
+  /** 0 is the second point. */
+  readonly to: number | 'now'
+  /** The number of points between the two. */
+  readonly span: number
+  /** How far `--from` and `--to` lie inside the two points, as far as the neighbouring points allow. */
+  readonly slackMs: number
+  readonly prefix?: string | undefined
+  readonly keysFrom?: readonly string[] | undefined
+  readonly prune: boolean
+  readonly skipChanged: boolean
+  /** Whether a dry run comes first. */
+  readonly dryRun: boolean
+  readonly stops: readonly Stop[]
+  readonly meanwhile?: Meanwhile | undefined
+}
+
+export interface RestoreStep {
+  readonly type: 'restore'
+  readonly at: number
+  readonly stop?: Stop | undefined
+}
+
+export type Step =
+  | ApplicationWrite
+  | Wait
+  | PointStep
+  | UndoStep
+  | RestoreStep
+  | { readonly type: 'burst'; readonly writes: readonly ApplicationWrite[] }
+  | ({ readonly type: 'history' } & Place)
+
+export interface History {
+  readonly buckets: readonly Bucket[]
+  /** The history begins this long before midnight in UTC. */
+  readonly beforeMidnightMs: number
+  readonly steps: readonly Step[]
+}
+
+interface Bucket {
+  readonly name: string
+  readonly settings: Settings
+}
+
+type Weighted<Item> = readonly [weight: number, arbitrary: fc.Arbitrary<Item>]
+
+function weighted<Item>(...choices: Weighted<Item>[]): fc.Arbitrary<Item> {
+  return fc.oneof(...choices.map(([weight, arbitrary]) => ({ weight, arbitrary })))
+}
+
+/** Has a value in one of `times` cases. */
+function oneIn<Item>(times: number, arbitrary: fc.Arbitrary<Item>): fc.Arbitrary<Item | undefined> {
+  return weighted<Item | undefined>([times - 1, fc.constant(undefined)], [1, arbitrary])
+}
+
+const is = <const Name extends string>(...names: Name[]): fc.Arbitrary<Name> => fc.constantFrom(...names)
+const trueOnceIn = (times: number): fc.Arbitrary<boolean> => oneIn(times, fc.constant(true)).map(Boolean)
+const upTo = <Item>(maxLength: number, item: fc.Arbitrary<Item>, minLength = 0): fc.Arbitrary<Item[]> =>
+  fc.array(item, { minLength, maxLength, size: 'max' })
+
+const anyMode = is<Mode>('lww', 'lww', 'siblings', 'siblings', 'atomic', 'atomic', 'atomic', 'counter', 'set', 'map')
+const anyKey = is('a/1', ...KEYS)
+const anyWait = fc.record<Wait>({ type: is('wait'), ms: fc.constantFrom(10 * SECOND_MS, HOUR_MS, DAY_MS) })
+
+function settingsOf(conflict: Mode): fc.Arbitrary<Settings> {
+  const others = fc.constantFrom({}, { changesSeconds: 21_600 }, { ordered: true, ttlSeconds: 7200 })
+  return others.map((settings) => ({ conflict, ...settings }))
+}
+
+function keyWritesOf({ name, settings }: Bucket): fc.Arbitrary<KeyWrite | Transfer> {
+  const bucket = fc.constant(name)
+  const livesMs = fc.constantFrom(null, null, null, null, 10 * SECOND_MS, HOUR_MS)
+  const value = fc.constantFrom(1, 2)
+  const of = (fields: object) => fc.record({ ...fields, bucket, key: anyKey, livesMs }) as fc.Arbitrary<KeyWrite>
+  const put = of({ type: is('put'), value })
+  const deletion = of({ type: is('delete') })
+  const touch = of({ type: is('touch') })
+  const update = of({ type: is('add', 'add', 'remove'), element: is('e', 'f'), value })
+  const transfer = fc.record<Transfer>({
+    type: is('transfer'),
+    bucket,
+    accounts: fc.shuffledSubarray([...ACCOUNTS], { minLength: 2, maxLength: 2 }),
+    amount: fc.constantFrom(1, 1, 'all'),
+    hasIdempotencyKey: trueOnceIn(3),
+  })
+  const byMode: Record<Mode, Weighted<KeyWrite | Transfer>[]> = {
+    siblings: [
+      [2, put],
+      [3, of({ type: is('add-sibling'), value })],
+    ],
+    lww: [
+      [4, put],
+      [1, touch],
+    ],
+    atomic: [
+      [6, transfer],
+      [2, put],
+      [1, touch],
+    ],
+    counter: [[5, of({ type: is('increment'), value: fc.constantFrom(1, -1, 2) })]],
+    set: [[5, update]],
+    map: [[5, update]],
+  }
+  return weighted(...byMode[settings.conflict], [1, deletion])
+}
+
+function bucketWritesOf({ name, settings: { conflict } }: Bucket): fc.Arbitrary<BucketWrite> {
+  const bucket = fc.constant(name)
+  const settings = weighted([3, settingsOf(conflict)], [1, settingsOf(conflict === 'lww' ? 'siblings' : 'lww')])
+  return weighted<BucketWrite>(
+    [2, fc.record({ type: is('clear-bucket', 'delete-bucket'), bucket })],
+    [1, fc.record({ type: is('create-bucket'), bucket, settings })],
+  )
+}
+
+const callOf = (kind: Call['kind'], max: number): fc.Arbitrary<Call> =>
+  fc.record({ kind: is(kind), count: fc.noBias(fc.integer({ min: 1, max })) })
+const anyRequest = weighted([1, callOf('request', 20)], [3, callOf('post', 6)])
+const anyStop: fc.Arbitrary<Stop> = fc
+  .tuple(weighted([3, anyRequest], [1, callOf('directory', 14)]), fc.boolean())
+  .map(([call, isApplied]) => ({ ...call, isApplied }))
+
+function stepsOf(buckets: readonly Bucket[]): fc.Arbitrary<Step[]> {
+  const names = buckets.map(({ name }) => name)
+  const keyWrite = fc.oneof(...buckets.map(keyWritesOf))
+  const bucketWrite = fc.oneof(...buckets.map(bucketWritesOf))
+  const change = weighted<Step>([16, keyWrite], [2, bucketWrite], [1, anyWait])
+  const plainPoint = fc.constant<Step>({ type: 'point' })
+
+  // The model can tell what a point holds as long as only keys are written while it is taken.
+  const duringPoint = fc.record({ before: anyRequest, steps: upTo(2, keyWrite, 1) })
+  const duringRequests = fc.record({
+    before: anyRequest,
+    steps: upTo(2, weighted<Step>([4, keyWrite], [1, anyWait]), 1),
+  })
+  const duringQuestion = fc.record({ before: is('answer'), steps: upTo(3, weighted([3, change], [1, plainPoint]), 1) })
+  const duringUndo = weighted<Meanwhile>([2, duringRequests], [1, duringQuestion])
+
+  const point = fc.record<PointStep>({
+    type: is('point'),
+    stop: oneIn(16, anyStop),
+    meanwhile: oneIn(16, duringPoint),
+  })
+  const undoOf = (to: fc.Arbitrary<number | 'now'>, meanwhile: fc.Arbitrary<Meanwhile>): fc.Arbitrary<UndoStep> =>
+    fc.record<UndoStep>({
+      type: is('undo'),
+      buckets: weighted<UndoStep['buckets']>(
+        [3, fc.constant(names)],
+        [2, fc.shuffledSubarray(names, { minLength: 1 })],
+        [CHOOSES_KEYS ? 1 : 0, is('pattern')],
+      ),
+      to,
+      span: weighted([3, fc.constant(0)], [1, fc.nat(20)]),
+      slackMs: fc.constantFrom(0, 30 * SECOND_MS),
+      prefix: oneIn(6, is('a/', 'b/')),
+      keysFrom: CHOOSES_KEYS ? oneIn(5, fc.subarray([...KEYS, ...ACCOUNTS])) : fc.constant(undefined),
+      prune: fc.boolean(),
+      skipChanged: trueOnceIn(5),
+      dryRun: trueOnceIn(6),
+      stops: oneIn(3, upTo(2, anyStop, 1)).map((stops) => stops ?? []),
+      meanwhile: oneIn(3, meanwhile),
+    })
+  const undo = weighted(
+    [5, undoOf(weighted([2, fc.constant(0)], [1, fc.nat(20)]), duringUndo)],
+    [CHOOSES_KEYS ? 1 : 0, undoOf(is('now'), duringPoint)],
+  )
+  const restore = fc.record<RestoreStep>({ type: is('restore'), at: fc.nat(20), stop: oneIn(4, anyStop) })
+  const history = fc.record({ type: is('history'), bucket: is(...names), key: anyKey })
+  // A chain gets another level after 16 points.
+  const burst = fc.record({ type: is('burst'), writes: upTo(19, keyWrite, 17) })
+  const afterwards = weighted<Step>([8, change], [3, point], [3, undo], [2, restore], [2, history])
+
+  // The stretch ends with a write that comes again after a point has seen another one.
+  const returning = fc
+    .oneof(...buckets.map((bucket) => fc.tuple(keyWritesOf(bucket), keyWritesOf(bucket))))
+    .map(([write, other]): Step[] => {
+      const detour = 'key' in write && 'key' in other ? { ...other, key: write.key } : other
+      return [write, { type: 'point' }, detour, { type: 'point' }, write]
+    })
+
+  // Each history has a stretch with changes, and an undo after it.
+  const parts = fc.tuple(
+    upTo(6, keyWrite),
+    point,
+    upTo(5, change, 1),
+    oneIn(40, burst),
+    weighted<Step | Step[]>([4, point], [1, returning]),
+    upTo(4, weighted<Step>([3, change], [1, point])),
+    undo,
+    upTo(3, afterwards),
+  )
+  return parts.map((steps) => steps.flat().filter((step) => step !== undefined))
+}
+
+export const anyHistory: fc.Arbitrary<History> = fc
+  .tuple(fc.constantFrom(1, 1, 1, 2, 2, 3), upTo(3, anyMode.chain(settingsOf), 3))
+  .map(([count, all]) => all.slice(0, count).map((settings, at) => ({ name: BUCKETS[at]!, settings })))
+  .chain((buckets) =>
+    fc.record({
+      buckets: fc.constant(buckets),
+      beforeMidnightMs: fc.constantFrom(12 * HOUR_MS, 12 * HOUR_MS, 2 * SECOND_MS, 4 * SECOND_MS),
+      steps: stepsOf(buckets),
+    }),
+  )
