@@ -5,7 +5,7 @@ import * as fc from 'fast-check'
 import type { Mode, Place, Settings } from './model.ts'
 
 /** Whether histories use `--to now`, a pattern in `--bucket`, `history --keys` and `--keys-from`. */
-const CHOOSES_KEYS: boolean = false
+const CHOOSES_KEYS: boolean = true
 
 export const SECOND_MS = 1000
 export const HOUR_MS = 3_600_000
