@@ -31,14 +31,15 @@ retry() {
 
 # quorate ARGUMENT…: runs the Quorate command line against any node, over HTTPS if there are credentials.
 # For `history`, `restore`, `undo` and `archive`, the path /archive is the volume of `schedule_backups`, on the manager that has it.
+# The command sees no file of this machine, so pass one on stdin, as in `--keys-from - <keys.txt`.
 quorate() {
   local ca= options=()
   [[ -z ${QUORATE_CREDENTIALS:-} ]] || ca=$(cat "$QUORATE_CREDENTIALS/ca.pem") || return
   if [[ $* =~ ^(history|restore|undo|archive)\ (.*[\ =])?/archive([/\ ]|$) ]]; then
     _quorate_has_backups || return
     options=(--mount source=quorate-backups,target=/archive)
-    # `undo` saves there what it replaces.
-    [[ $1 == undo || $1 == archive ]] || options[1]+=,readonly
+    # The other commands ask the service for a point through a file there.
+    [[ $1 != restore ]] || options[1]+=,readonly
     # A command asks its question only on a terminal.
     [[ ! -t 0 || ! -t 1 ]] || options+=(--tty)
   fi

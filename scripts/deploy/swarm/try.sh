@@ -188,10 +188,13 @@ grep -q '^quorate_archive_last_point_timestamp_seconds [1-9]' <<<"$metrics" || f
 
 before=$(now)
 quorate delete saved hello >/dev/null
-stretch=(--from "$before" --to "$(now)" --bucket saved)
-until_true 300 'the archive has a point after the deletion' quorate undo /archive "${stretch[@]}" --dry-run
-quorate undo /archive "${stretch[@]}" --yes && is_saved || fail 'undoing a deletion'
+quorate undo /archive --from "$before" --to now --bucket saved --yes && is_saved || fail 'undoing a deletion'
 say 'a deletion is undone'
+
+quorate put saved hello 'bad day' >/dev/null
+keys=$(quorate history /archive saved --keys --from "$before" --to now) && [ "$keys" = hello ] || fail 'listing the changed keys'
+quorate undo /archive --from "$before" --to now --bucket saved --keys-from - --yes <<<"$keys" && is_saved || fail 'undoing a listed key'
+say 'a listed key is undone'
 
 quorate delete saved hello >/dev/null
 quorate restore /archive --at "$before" --bucket saved && is_saved || fail 'restoring a point'

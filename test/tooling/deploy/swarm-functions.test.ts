@@ -173,7 +173,7 @@ test('schedule_backups runs an archive at the address that Prometheus scrapes', 
 })
 
 test.each([
-  ['history /archive carts', ',readonly'],
+  ['history /archive carts --keys --from 2m --to now', ''],
   ['restore --at 1h /archive', ',readonly'],
   ['restore /archive/Mon.backup', ',readonly'],
   ['undo /archive --from 2m --to 1m --bucket carts', ''],
