@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Undo one deploy.
+# Undo one deploy from a backup. With an archive, `quorate undo` does this while the writers go on.
 #
 # Run this at the root of a clone, beside the cluster of `npm start`. Lines that begin with `#>` show the output.
 
