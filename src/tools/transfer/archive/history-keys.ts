@@ -9,7 +9,7 @@ import type { Environment } from '../environment.ts'
 import { KeyFilter } from '../restore/key-filter.ts'
 import { lineOfKey } from './key-list.ts'
 import { pointOrLock } from './point-requests.ts'
-import { Archive } from './points.ts'
+import { Archive, nameOf } from './points.ts'
 import { type Change, changesOf, checkPrefixFlag, isTransactionRecord } from './stretch-changes.ts'
 import { findStretches, NoLaterPoint, spanOf, type Stretch, type StretchChoice } from './stretch.ts'
 
@@ -55,7 +55,13 @@ async function stretchesOf(
   if (!(found instanceof NoLaterPoint)) return found
   if (options.to > Date.now()) throw found
   const point = await pointOrLock(path, env).catch(asResult(UsageError))
-  if (typeof point === 'string') return await findStretches(await Archive.open(path), options, cleanUp)
+  if (typeof point === 'string') {
+    const later = await Archive.open(path)
+    // The running archive may be on a machine whose clock is behind.
+    const startedAt = later.points.find((one) => nameOf(one) === point)?.startedAt
+    const to = startedAt === undefined ? options.to : Math.min(options.to, Date.parse(startedAt))
+    return await findStretches(later, { ...options, to: Math.max(options.from, to) }, cleanUp)
+  }
   if (!(point instanceof UsageError)) await point[Symbol.asyncDispose]()
   const bucketFlags = archive.points.at(-1)?.names.map((name) => ` --bucket ${shellWord(name)}`) ?? []
   throw new CommandError(
