@@ -33,3 +33,19 @@ export async function archivedNode(parent: string = scratchDirectory()) {
   const history = (...words: string[]) => runCli(['history', directory, '--json', ...words])
   return { url, db, directory, cli, addPoint, history }
 }
+
+export type ArchivedNode = Awaited<ReturnType<typeof archivedNode>>
+
+/** Archives the cluster around `deploy`, and returns the words and the command that undo it. */
+export async function around(node: ArchivedNode, deploy: () => Promise<unknown>) {
+  const { endedAt } = await node.addPoint()
+  await deploy()
+  const { startedAt } = await node.addPoint()
+  const times = ['--from', endedAt, '--to', startedAt]
+  const words = ['undo', node.directory, '--url', node.url, ...times, '--json']
+  const undo = async (flags: string) => {
+    const { status, stdout, stderr } = await runCli([...words, '--yes', ...flags.split(' ')])
+    return { status, stderr, ...(JSON.parse(stdout || '{}') as { backup?: string }) }
+  }
+  return { words, times, undo }
+}

@@ -75,9 +75,9 @@ test.skipIf(!small.mounted)(
       },
       note: () => stop.abort(),
     }
-    const options = { everyMs: 1, retryMs: 30_000, keepAllMs: undefined, keepMs: undefined, names: [] }
+    const options = { keepAllMs: undefined, keepMs: undefined, names: [] }
     await using archiver = await Archiver.open(directory, options, env as never)
-    await archiver.run(stop.signal)
+    await archiver.run({ everyMs: 1, retryMs: 30_000 }, stop.signal)
     expect(pauses).toEqual([[saying('free in the file system'), Date.parse(first.startedAt), 3]])
     expect(archiver.lastPointMs).toBeGreaterThan(Date.parse(first.startedAt))
     expect((await cli('restore', '--verify')).stdout).toContain('1 key')

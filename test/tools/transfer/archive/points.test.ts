@@ -215,8 +215,13 @@ test.for([400, -400])('the points of a clock that is %d days ahead take the plac
   expect(JSON.parse((await history(...stretch)).stdout)).toMatchObject(points.slice(0, 2).map(({ file }) => ({ file })))
   expect((await cli('restore', '--overwrite', '--at', points[1]!.endedAt)).status).toBe(0)
   expect(await prices.get('tea')).toBe(1)
-  expect((await cli('undo', ...stretch, '--bucket', 'prices', '--yes')).status).toBe(0)
-  expect(await prices.get('tea')).toBe(0)
+  // The later points show that the key has changed again, whatever their dates.
+  const undone = await cli('undo', ...stretch, '--bucket', 'prices', '--yes')
+  expect(undone).toMatchObject({
+    status: 4,
+    stdout: saying(`between ${points[0]!.startedAt} and ${points[1]!.endedAt}`),
+  })
+  expect(await prices.get('tea')).toBe(1)
   expect((await cli('restore', '--overwrite')).status).toBe(0)
   expect(await prices.get('tea')).toBe(3)
 })
@@ -278,7 +283,10 @@ test('without a snapshot, a point repeats its atomic buckets and does not count 
     { text: '2' },
   ])
   const undo = (bucket: string) => cli('undo', '--from', first.endedAt, '--to', first.endedAt, '--bucket', bucket, '-y')
-  expect([(await undo('accounts')).status, (await undo('prices')).status]).toEqual([3, 0])
+  const count = async (): Promise<number> => (await Archive.open(directory)).points.length
+  expect([(await undo('prices')).status, await prices.get('tea'), await count()]).toEqual([0, 1, 2])
+  // The atomic bucket needs a further point.
+  expect([(await undo('accounts')).status, await accounts.get('ada'), await count()]).toEqual([0, 1, 3])
 })
 
 test('a running archive keeps a second one out, and names the buckets without a feed', async () => {
@@ -295,13 +303,9 @@ test('a running archive keeps a second one out, and names the buckets without a 
     },
     startProgress: async () => NO_PROGRESS,
   } satisfies Partial<Environment>
-  await using archiver = await Archiver.open(
-    directory,
-    { everyMs: 1, retryMs: 0, keepAllMs: 0, keepMs: 0, names: [] },
-    env as never,
-  )
-  expect(await cli('archive', '--once')).toMatchObject({ status: 1, stderr: saying('another "quorate archive"') })
-  await archiver.run(stop.signal)
+  await using archiver = await Archiver.open(directory, { keepAllMs: 0, keepMs: 0, names: [] }, env as never)
+  expect(await cli('archive')).toMatchObject({ status: 1, stderr: saying('another "quorate archive"') })
+  await archiver.run({ everyMs: 1, retryMs: 0 }, stop.signal)
   expect(warnings).toEqual([saying(/delayed.*"prices"/)])
   const archive = await Archive.open(directory)
   expect(archiver.lastPointMs).toBe(Date.parse(archive.points.at(-1)!.startedAt))

@@ -1,26 +1,25 @@
 // `undo` puts back what changed in one stretch of time, and overwrites nothing else.
 
-import { globSync } from 'node:fs'
+import { globSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { Replica } from '../../../../src/dynamo/replica/replica.ts'
 import { CommandError } from '../../../../src/tools/command/exit-status.ts'
+import { Attempt } from '../../../../src/tools/transfer/attempt.ts'
+import { ClusterConnection } from '../../../../src/tools/transfer/cluster-connection.ts'
 import { KeyStore } from '../../../../src/tools/transfer/key-store.ts'
 import { configure, keyUrl, send, storedTexts } from '../../../system/integration/stored-values.ts'
-import { agreeAfter, runCli, saying } from '../../cli/fake-node.ts'
+import { agreeAfter, agreeIfAsked, runCli, saying } from '../../cli/fake-node.ts'
+import { quotedCommands } from '../advice.ts'
 import { readBackup } from '../backups.ts'
-import { archivedNode } from './archived-node.ts'
+import { archivedNode, around } from './archived-node.ts'
 
-/** Archives the cluster around `deploy`, and returns the words and the command that undo it. */
-async function around(node: Awaited<ReturnType<typeof archivedNode>>, deploy: () => Promise<unknown>) {
-  const { endedAt } = await node.addPoint()
-  await deploy()
-  const { startedAt } = await node.addPoint()
-  const words = ['undo', node.directory, '--url', node.url, '--from', endedAt, '--to', startedAt, '--json']
-  const undo = async (flags: string) => {
-    const { status, stdout, stderr } = await runCli([...words, '--yes', ...flags.split(' ')])
-    return { status, stderr, ...(JSON.parse(stdout || '{}') as { backup?: string }) }
+/** Runs each command that a refusal advises, and agrees if it asks. By default, all must succeed. */
+async function follow(refusal: string, statuses: readonly number[] = []): Promise<void> {
+  for (const [at, words] of quotedCommands(refusal).entries()) {
+    const { status, stderr } = await agreeIfAsked(() => {}, words)
+    expect(status, stderr).toBe(statuses[at] ?? 0)
   }
-  return { words, undo }
 }
 
 const numbered = (prefix: string, count: number, value: number) =>
@@ -107,9 +106,10 @@ test('after a failure, a second run finishes the undo, and each run saves what i
   vi.spyOn(KeyStore.prototype, 'write')
     .mockImplementationOnce(write)
     .mockRejectedValueOnce(new CommandError('it broke'))
-  expect(await undo('--bucket products')).toMatchObject({ status: 1, stderr: saying('it broke') })
-  const second = await undo('--bucket products')
-  expect(second).toMatchObject({ status: 0, restored: 100, unchanged: 500 })
+  const first = await undo('--bucket products')
+  expect(first).toMatchObject({ status: 1, stderr: saying('it broke') })
+  const second = await agreeAfter(() => {}, quotedCommands(first.stderr)[0]!)
+  expect(second).toMatchObject({ status: 0, stdout: saying('100 keys put back, 0 deleted, 500 back already') })
   expect(new Set(await products.getMany(numbered('p', 700, 1).map(([key]) => key)))).toEqual(new Set([1]))
   const saved = globSync(join(node.directory, 'before-undo-*')).map((file) => readBackup(file).get('products')!.size)
   expect(saved.toSorted((a, b) => a - b)).toEqual([100, 600])
@@ -134,16 +134,17 @@ test('the saved backup has only the replaced keys, restores them, and cannot pru
   expect(await shop.getMany(keys)).toEqual([0, 0, 5, 1])
 })
 
-test('the restore that it names for a counter takes the counter back', async () => {
+test('a counter goes back, and one that changed outside the stretch stays', async () => {
   const node = await archivedNode()
   await configure(node.url, 'views', { conflict: 'counter' })
-  const home = keyUrl(node.url, 'views', 'home')
-  const count = () => send('POST', `${home}/increment`, '{"by":2}', { 'content-type': 'application/json' })
-  await count()
-  const { undo } = await around(node, count)
-  const [, advice = ''] = /"quorate (restore [^"]+)"/.exec((await undo('--bucket views')).stderr) ?? []
-  expect((await runCli([...advice.split(' '), '--url', node.url])).status).toBe(0)
-  expect(JSON.parse(await send('GET', home))).toMatchObject({ value: 2 })
+  const count = (key: string) =>
+    send('POST', `${keyUrl(node.url, 'views', key)}/increment`, '{"by":2}', { 'content-type': 'application/json' })
+  await Promise.all([count('home'), count('help')])
+  const { undo } = await around(node, () => count('home'))
+  await count('help')
+  expect(await undo('--bucket views')).toMatchObject({ status: 0, restored: 1 })
+  for (const [key, value] of Object.entries({ home: 2, help: 4 }))
+    expect(JSON.parse(await send('GET', keyUrl(node.url, 'views', key)))).toMatchObject({ value })
 })
 
 test.for(['lww', 'siblings', 'atomic'])('a write right before undo’s own is not overwritten: %s', async (conflict) => {
@@ -168,6 +169,27 @@ test.for(['lww', 'siblings', 'atomic'])('a write right before undo’s own is no
   onTestFinished(() => spy.mockRestore())
   expect((await undo('--bucket b --prune')).status).toBe(4)
   for (const key of keys) expect(await storedTexts(node.url, 'b', key), key).toEqual(['later'])
+})
+
+test('a plain write that is dated before undo’s own, and is stored after it, wins', async () => {
+  const node = await archivedNode()
+  const prices = await node.db.lww<number>('prices')
+  await prices.set('tea', 1)
+  const { undo } = await around(node, () => prices.set('tea', 0))
+  const [arrived, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const write = Reflect.get(Replica.prototype, 'write')
+  using stored = vi.spyOn(Replica.prototype, 'write').mockImplementationOnce(async function (this: Replica, ...args) {
+    arrived.resolve()
+    await released.promise
+    return write.apply(this, args)
+  })
+  const inFlight = send('PUT', keyUrl(node.url, 'prices', 'tea'), '2')
+  await arrived.promise
+  expect(await undo('--bucket prices').finally(released.resolve)).toMatchObject({ status: 0, restored: 1 })
+  await inFlight
+  expect(await storedTexts(node.url, 'prices', 'tea')).toEqual(['2'])
+  // A node reissues a write that has lost only within a second, so the first attempt must win.
+  expect(stored).toHaveBeenCalledTimes(2)
 })
 
 test('siblings come back, and a value that only expired does not', async () => {
@@ -209,14 +231,17 @@ test('an atomic key that changed again stops the undo, and only whole transactio
 
 test('it asks with the real stretch, and refuses what it cannot undo', async () => {
   const node = await archivedNode()
-  await configure(node.url, 'views', { conflict: 'counter' })
-  await configure(node.url, 'pages', { preset: 'cache' })
   const prices = await node.db.lww<number>('prices')
-  const { words, undo } = await around(node, () => prices.set('tea', 1))
-  for (const bucket of ['views', 'pages'])
-    expect(await undo(`--bucket ${bucket}`)).toMatchObject({ status: 1, stderr: saying(/restore .* --at /) })
-  expect(await undo('--bucket typo')).toMatchObject({ status: 3 })
-  expect(await undo('--bucket prices --to 0s')).toMatchObject({ status: 3, stderr: saying('--once') })
+  const { words, times, undo } = await around(node, () => prices.set('tea', 1))
+  for (const name of ['typo', 'typo.*']) {
+    const unmatched = { status: 3, stderr: saying(`"${name}"`) }
+    expect(await undo(`--bucket prices --bucket ${name}`)).toMatchObject(unmatched)
+    expect(await node.history(name)).toMatchObject(unmatched)
+    expect(await node.history(name, '--keys', ...times)).toMatchObject(unmatched)
+  }
+  const future = await undo('--bucket prices --to 2999-01-01T00:00Z --dry-run')
+  expect(future).toMatchObject({ status: 3, stderr: saying('pass --to now') })
+  expect(await undo('--bucket prices --to now --dry-run')).toMatchObject({ status: 0, created: 1 })
   expect(await undo('--bucket prices --from 1h')).toMatchObject({ status: 3, stderr: saying('ended before') })
   const asked = await agreeAfter(() => {}, [...words, '--bucket', 'prices', '--prune'])
   expect(asked).toMatchObject({ status: 0, stderr: saying(/between \S+Z and \S+Z .* 1 to delete/) })
@@ -242,4 +267,98 @@ test('a point that did not cover a bucket does not count for it', async () => {
   await node.addPoint()
   const undone = await node.cli('undo', '--from', endedAt, '--to', endedAt, '--bucket', 'b', '--prune', '--yes')
   expect([undone.status, await node.db.bucket('b').get('key')]).toEqual([3, 1])
+})
+
+test('a dry run names some keys of each count', async () => {
+  const node = await archivedNode()
+  const prices = await node.db.lww<number>('prices')
+  await prices.setMany(numbered('p', 8, 1))
+  const { times, undo } = await around(node, () => prices.setMany([...numbered('p', 8, 0), ['new\n', 0]]))
+  await prices.set('p7', 2)
+  const { stdout } = await node.cli('undo', ...times, '--bucket', 'prices', '--dry-run')
+  expect(stdout.trimEnd().split('\n').slice(1)).toEqual([
+    '  7 to put back: "p0", "p1", "p2", "p3", "p4", …',
+    '  1 changed again: "p7"',
+    '  1 created then, which only --prune deletes: "new\\n"',
+  ])
+  const examples = { deleted: [{ bucket: 'prices', key: 'new\n' }] }
+  expect(await undo('--bucket prices --prune --dry-run')).toMatchObject({ examples })
+})
+
+test('a pattern leaves out a cache, and the advice for a named cache works', async () => {
+  const node = await archivedNode()
+  await configure(node.url, 'acme.pages', { preset: 'cache', ttlSeconds: 600 })
+  const [prices, pages] = [await node.db.lww<number>('acme.prices'), node.db.bucket<number>('acme.pages')]
+  await prices.set('tea', 1)
+  const { undo } = await around(node, () =>
+    Promise.all([prices.set('tea', 0), pages.set('home', 0), configure(node.url, 'acme.pages', { ttlSeconds: 900 })]),
+  )
+  expect(await undo('--bucket acme.* --dry-run')).toMatchObject({
+    status: 0,
+    restored: 1,
+    stderr: saying(/"acme.pages" is or was a cache.*left out/),
+  })
+  const refused = await undo('--bucket acme.pages --bucket acme.prices')
+  expect([refused.status, await prices.get('tea')]).toEqual([1, 0])
+  await follow(refused.stderr)
+  expect([await prices.get('tea'), await pages.get('home')]).toEqual([1, 0])
+  expect(JSON.parse(await send('GET', `${node.url}/v1/buckets/acme.pages`))).toMatchObject({ ttlSeconds: 600 })
+})
+
+test('the advice for a bucket of another mode loads its earlier keys beside it', async () => {
+  const node = await archivedNode()
+  await (await node.db.lww<number>('prices')).set('tea', 1)
+  const { undo } = await around(node, async () => {
+    await send('DELETE', `${node.url}/v1/buckets/prices`)
+    await configure(node.url, 'prices', { conflict: 'siblings' })
+    await send('PUT', keyUrl(node.url, 'prices', 'tea'), '0')
+  })
+  const refused = await undo('--bucket prices')
+  expect(refused).toMatchObject({ status: 1, stderr: saying('another mode') })
+  await follow(refused.stderr)
+  expect(await storedTexts(node.url, 'prices', 'tea')).toEqual(['0'])
+  expect(await storedTexts(node.url, 'prices-before', 'tea')).toEqual(['1'])
+})
+
+test.for([
+  { cause: 'the stretch created 1 key', statuses: [0, 0], values: [1, 1, undefined] },
+  { cause: '1 key changed again', statuses: [4, 0], values: [1, 9, undefined] },
+  { cause: 'the list lacks 2 changed keys', statuses: [0, 0], values: [1, 0, 0] },
+])('the advice works if $cause in an atomic bucket', async ({ cause, statuses, values }) => {
+  const node = await archivedNode()
+  const [shop, prices] = [await node.db.atomic<number>('shop'), await node.db.lww<number>('prices')]
+  await Promise.all([shop.setMany({ a: 1, b: 1 }), prices.set('tea', 1)])
+  const { undo } = await around(node, () =>
+    Promise.all([shop.setMany({ a: 0, b: 0, c: 0 }), prices.setMany({ tea: 0, good: 1 })]),
+  )
+  if (cause.includes('again')) await shop.set('b', 9)
+  const hasList = cause.includes('list')
+  const list = join(node.directory, '..', 'keys')
+  writeFileSync(list, 'a\n')
+  const refused = await undo(hasList ? `--bucket shop --keys-from ${list}` : '--bucket shop --bucket prices')
+  expect(refused).toMatchObject({ status: 4, stderr: saying(cause) })
+  expect([await shop.get('a'), await prices.get('tea')]).toEqual([0, 0])
+  await follow(refused.stderr, statuses)
+  expect(await shop.getMany(['a', 'b', 'c'])).toEqual(values)
+  expect(await prices.getMany(['tea', 'good'])).toEqual([hasList ? 0 : 1, 1])
+})
+
+test.for([
+  [11, undefined],
+  [12, 'after-context'],
+] as const)('at feature level %d, its writes have the Quorate-Timestamp %s', async ([featureLevel, header]) => {
+  const node = await archivedNode()
+  const prices = await node.db.lww<number>('prices')
+  await prices.set('tea', 1)
+  const { undo } = await around(node, () => prices.set('tea', 0))
+  const confirm = Reflect.get(ClusterConnection.prototype, 'confirm')
+  using _level = vi.spyOn(ClusterConnection.prototype, 'confirm').mockImplementation(async function (
+    this: ClusterConnection,
+  ) {
+    return { ...(await confirm.call(this)), featureLevel }
+  })
+  using sent = vi.spyOn(Attempt.prototype, 'send')
+  expect(await undo('--bucket prices')).toMatchObject({ status: 0, restored: 1 })
+  const headers = sent.mock.calls.map(([request]) => request.headers?.['quorate-timestamp'])
+  expect(new Set(headers)).toEqual(new Set([undefined, header]))
 })
