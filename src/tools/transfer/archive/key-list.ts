@@ -5,7 +5,7 @@ import { createReadStream } from 'node:fs'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { unreadableFile } from '../../command/file-errors.ts'
 import { parseJson } from '../../command/json-object.ts'
-import { quote, quoteIfNeeded } from '../../command/text.ts'
+import { escapeText, quote, quoteIfNeeded } from '../../command/text.ts'
 import type { Environment } from '../environment.ts'
 import { toUtf8 } from '../input/decoding.ts'
 import { BrokenInput } from '../input/item.ts'
@@ -32,6 +32,8 @@ export async function* keysIn(file: string, env: Pick<Environment, 'input'>): As
       const key = line.startsWith('"') ? parseJson(line) : line
       if (line.startsWith(JSON_START)) throw new BrokenInput('it is JSON; list the keys without --json')
       if (typeof key !== 'string') throw new BrokenInput('it starts with a quote, but is not a JSON string')
+      if (key === line && escapeText(key) !== key)
+        throw new BrokenInput(`${quote(key)} has control characters; remove them, or write the key as that JSON string`)
       if (key !== '') yield key
     }
   } catch (error) {

@@ -53,6 +53,7 @@ test.for([
   ['UTF-16 without a mark', Buffer.from(LIST, 'utf16le'), /not plain text in UTF-8/],
   ['JSON lines', '{"key":"tea","change":"changed"}\n', /line 1 .*without --json/],
   ['a broken quote', 'tea\r\n\r\n"cof\r\n', /line 3 .*not a JSON string/],
+  ['the colours of grep', 'tea\n\x1b[31mcof\x1b[0mfee\n', /line 2 .*control characters/],
   ['an endless line', 'x'.repeat(200_000), /longer than any key/],
 ] as const)('a list with %s is refused', async ([, content, message]) => {
   await expect(readSaved(content)).rejects.toMatchObject({ status: 2, message: saying(message) })
