@@ -74,7 +74,8 @@ export class KeyUndo implements KeyJob {
   #writes: readonly Write[] = []
   /** What the latest read has found. */
   #stored: readonly Value[] = []
-  #mayHaveWritten = false
+  /** The latest write that has taken effect, or may have. */
+  #sent: Write | null = null
 
   constructor(change: Change, past: KeyPast, bucket: Bucket, stretchId: string) {
     this.key = change.key
@@ -91,9 +92,13 @@ export class KeyUndo implements KeyJob {
 
   afterRead(reading: Reading): Step {
     if (reading === 'lost') throw new CommandError(`cannot read ${this.#subject}: its value is lost`)
-    const past = { ...this.#past, isBegun: this.#past.isBegun || this.#mayHaveWritten }
+    const sent = this.#sent
+    const past = { ...this.#past, isBegun: this.#past.isBegun || sent !== null }
     const state = stateOf(this.#change, reading.values, past, this.#bucket)
-    if (state !== 'due') return this.#end(state === 'back' && this.#mayHaveWritten ? 'written' : state)
+    // The siblings that are back so far may expire before the next one is written.
+    const hasLapsed = reading.values.length === 0 && sent !== null && isPut(sent) && hasExpired(sent.value, Date.now())
+    if (state !== 'due' && !(state === 'changed' && hasLapsed))
+      return this.#end(state === 'back' && sent !== null ? 'written' : state)
     this.#stored = reading.values
     this.#writes = this.#writesFor(reading)
     return this.#writes[0] as Write
@@ -101,7 +106,7 @@ export class KeyUndo implements KeyJob {
 
   afterWrite({ sum }: Acknowledgement): Step {
     const [written, ...rest] = this.#writes
-    this.#mayHaveWritten = true
+    this.#sent = written ?? null
     this.#writes = rest
     if (rest[0] !== undefined) return rest[0]
     // The node knows the increment from an earlier run, so a later change has brought the counter to this sum again.
@@ -112,7 +117,7 @@ export class KeyUndo implements KeyJob {
   }
 
   afterDoubt(write: Write): Step {
-    this.#mayHaveWritten = true
+    this.#sent = write
     return isPut(write) && write.idempotencyKey !== undefined ? write : 'read'
   }
 

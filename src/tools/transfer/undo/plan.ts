@@ -73,7 +73,8 @@ export class BucketPlan {
     const plan = new BucketPlan(run, target, await readIntents(run.archive, target.stretch), bytesMax)
     await plan.later.catchUp(run.archive)
     await plan.#planKeys()
-    if (plan.hasLaterRecords) await plan.#planLaterRecords()
+    // A list without any key of the stretch chooses no transaction either.
+    if (plan.hasLaterRecords && (run.chosen === null || plan.listedKeys > 0)) await plan.#planLaterRecords()
     return plan
   }
 
@@ -201,8 +202,10 @@ export class BucketPlan {
   }
 
   #leaveChanged(change: Change): void {
+    const exclusion = this.#exclusionOf(change)
+    if (exclusion === 'unlisted') return this.#leave(change.key, exclusion, exclusion)
     this.#run.report.nameChanged(this.target.bucket.name, change.key)
-    this.#leave(change.key, 'changed', this.#exclusionOf(change) ?? 'changedSince')
+    this.#leave(change.key, 'changed', exclusion ?? 'changedSince')
   }
 
   #leave(key: string, cause: keyof BucketPlan['staying'], effect: Exclusion | 'changedSince'): void {
