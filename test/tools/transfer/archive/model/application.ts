@@ -66,7 +66,7 @@ async function writeKey(url: string, state: State, write: KeyWrite): Promise<Wri
     case 'remove':
       await post('update', { remove: [write.element] })
   }
-  return [{ bucket, key }]
+  return [{ bucket, key, isTouch: write.type === 'touch' }]
 }
 
 async function transfer(url: string, state: State, write: Transfer): Promise<Write['targets']> {

@@ -15,6 +15,16 @@ export interface Interceptor {
   readonly files: FileHandle[]
 }
 
+/** The operation `get` in the MessagePack of a batch. */
+const PACKED_GET = Buffer.from('\xA2op\xA3get', 'latin1')
+
+/** No command mixes reads and writes in one batch. */
+export function effectOf({ method, path, body }: HttpRequest): 'reads-keys' | 'writes' | 'other' {
+  if (method === 'GET') return path.startsWith('/v1/kv/') ? 'reads-keys' : 'other'
+  if (/^\/v1\/(snapshots|changes)/.test(path)) return 'other'
+  return Buffer.from(body ?? '').includes(PACKED_GET) ? 'reads-keys' : 'writes'
+}
+
 type Method = (this: unknown, ...args: unknown[]) => Promise<unknown>
 
 const CHANGES_BY_PATH = ['appendFile', 'copyFile', 'link', 'mkdir', 'rename', 'rm', 'rmdir', 'unlink', 'writeFile']

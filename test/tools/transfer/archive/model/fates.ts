@@ -70,19 +70,36 @@ export interface View {
 
 /** `place` is one of `keysOf`. */
 export function fatesOfKey(view: View, place: Place): KeyFate[] {
-  const { earlier, later, prefix, keysFrom, prune, skipChanged } = view.undo
+  const { prefix, keysFrom, skipChanged } = view.undo
   const fates = fatesIfChosen(view, place)
   if (isRecordKey(place.key)) {
     const isWhole = prefix === undefined && keysFrom === undefined && !skipChanged
     return isWhole && !fates.includes('changed') ? fates : [...fates, 'kept-record']
   }
-  const wasCreated = valuesOf(earlier.state, place, later.endedAtMs).length === 0
-  const isChosen = (prune || !wasCreated) && (keysFrom?.includes(place.key) ?? true)
-  if (isChosen) return fates
-  return fates.includes('back') ? ['left', 'back'] : ['left']
+  return isChosen(view.undo, place) ? fates : [...new Set(fates.map((fate) => (fate === 'back' ? fate : 'left')))]
 }
 
-function fatesIfChosen({ model, undo, author, atMs, nowMs }: View, place: Place): KeyFate[] {
+export function isChosen({ earlier, later, buckets, prefix = '', keysFrom, prune }: Undo, place: Place): boolean {
+  const wasCreated = valuesOf(earlier.state, place, later.endedAtMs).length === 0
+  const isInRange = buckets.includes(place.bucket) && place.key.startsWith(prefix)
+  return isInRange && (prune || !wasCreated) && (keysFrom?.includes(place.key) ?? true)
+}
+
+/** Whether a key that nobody has written proves that none of these runs has committed its transaction. */
+function showsNoCommit({ model, undo, atMs, nowMs }: View, bucket: string, runs: readonly Author[]): boolean {
+  const writes = model.writesBetween(undo.later.startedAtMs, atMs)
+  return keysOf(undo).some(
+    (place) =>
+      place.bucket === bucket &&
+      !isRecordKey(place.key) &&
+      runs.every(({ chooses }) => chooses?.(place)) &&
+      !writes.some((write) => reaches(write, place)) &&
+      !areSame(valuesOf(undo.earlier.state, place, nowMs), valuesOf(undo.later.state, place, nowMs)),
+  )
+}
+
+function fatesIfChosen(view: View, place: Place): KeyFate[] {
+  const { model, undo, author, atMs, nowMs } = view
   const { earlier, later } = undo
   const mode = modeOf(undo, place.bucket)
   const held = valuesOf(model.stateAt(atMs), place, nowMs)
@@ -100,8 +117,10 @@ function fatesIfChosen({ model, undo, author, atMs, nowMs }: View, place: Place)
     ({ state, endedAtMs }) => !areSame(valuesOf(state, place, endedAtMs), valuesOf(later.state, place, endedAtMs)),
   )
   // After a run that may have written the key, nobody can tell its writes from equal ones of the application.
+  const runs = model.undos.filter((one) => one !== author && isOwn(one))
   const mayLookOwn =
-    model.undos.some((one) => one !== author && isOwn(one)) || writes.some((write) => write.author === author)
+    (runs.length > 0 && !(mode === 'atomic' && showsNoCommit(view, place.bucket, runs))) ||
+    writes.some((write) => write.author === author)
   if (isBack && mode !== 'atomic') return ['back']
   if (isBack) return isVisible && !mayLookOwn ? ['changed'] : ['back', 'changed']
   const looksHalfRestored = mayLookOwn && mode === 'siblings' && held.length > 0 && areAmong(held, wanted)

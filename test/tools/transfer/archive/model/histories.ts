@@ -4,9 +4,6 @@
 import * as fc from 'fast-check'
 import type { Mode, Place, Settings } from './model.ts'
 
-/** Whether histories use `--to now`, a pattern in `--bucket`, `history --keys` and `--keys-from`. */
-const CHOOSES_KEYS: boolean = true
-
 export const SECOND_MS = 1000
 export const HOUR_MS = 3_600_000
 export const DAY_MS = 86_400_000
@@ -45,9 +42,9 @@ export interface Wait {
   readonly ms: number
 }
 
-/** The `count`-th call of one kind that a command makes. Most requests are GETs, so `post` counts all the others. */
+/** The `count`-th call of one kind that a command makes. Most requests are GETs, so `post` counts all the others, and `write` those that change the cluster. */
 export interface Call {
-  readonly kind: 'request' | 'post' | 'directory'
+  readonly kind: 'request' | 'post' | 'write' | 'directory'
   readonly count: number
 }
 
@@ -188,7 +185,7 @@ function bucketWritesOf({ name, settings: { conflict } }: Bucket): fc.Arbitrary<
 
 const callOf = (kind: Call['kind'], max: number): fc.Arbitrary<Call> =>
   fc.record({ kind: is(kind), count: fc.noBias(fc.integer({ min: 1, max })) })
-const anyRequest = weighted([1, callOf('request', 20)], [3, callOf('post', 6)])
+const anyRequest = weighted([1, callOf('request', 20)], [2, callOf('post', 6)], [2, callOf('write', 2)])
 const anyStop: fc.Arbitrary<Stop> = fc
   .tuple(weighted([3, anyRequest], [1, callOf('directory', 14)]), fc.boolean())
   .map(([call, isApplied]) => ({ ...call, isApplied }))
@@ -220,13 +217,13 @@ function stepsOf(buckets: readonly Bucket[]): fc.Arbitrary<Step[]> {
       buckets: weighted<UndoStep['buckets']>(
         [3, fc.constant(names)],
         [2, fc.shuffledSubarray(names, { minLength: 1 })],
-        [CHOOSES_KEYS ? 1 : 0, is('pattern')],
+        [1, is('pattern')],
       ),
       to,
       span: weighted([3, fc.constant(0)], [1, fc.nat(20)]),
       slackMs: fc.constantFrom(0, 30 * SECOND_MS),
       prefix: oneIn(6, is('a/', 'b/')),
-      keysFrom: CHOOSES_KEYS ? oneIn(5, fc.subarray([...KEYS, ...ACCOUNTS])) : fc.constant(undefined),
+      keysFrom: oneIn(5, fc.subarray([...KEYS, ...ACCOUNTS])),
       prune: fc.boolean(),
       skipChanged: trueOnceIn(5),
       dryRun: trueOnceIn(6),
@@ -235,7 +232,7 @@ function stepsOf(buckets: readonly Bucket[]): fc.Arbitrary<Step[]> {
     })
   const undo = weighted(
     [5, undoOf(weighted([2, fc.constant(0)], [1, fc.nat(20)]), duringUndo)],
-    [CHOOSES_KEYS ? 1 : 0, undoOf(is('now'), duringPoint)],
+    [1, undoOf(is('now'), duringPoint)],
   )
   const restore = fc.record<RestoreStep>({ type: is('restore'), at: fc.nat(20), stop: oneIn(4, anyStop) })
   const history = fc.record({ type: is('history'), bucket: is(...names), key: anyKey })
@@ -243,26 +240,47 @@ function stepsOf(buckets: readonly Bucket[]): fc.Arbitrary<Step[]> {
   const burst = fc.record({ type: is('burst'), writes: upTo(19, keyWrite, 17) })
   const afterwards = weighted<Step>([8, change], [3, point], [3, undo], [2, restore], [2, history])
 
-  // The stretch ends with a write that comes again after a point has seen another one.
-  const returning = fc
-    .oneof(...buckets.map((bucket) => fc.tuple(keyWritesOf(bucket), keyWritesOf(bucket))))
-    .map(([write, other]): Step[] => {
-      const detour = 'key' in write && 'key' in other ? { ...other, key: write.key } : other
-      return [write, { type: 'point' }, detour, { type: 'point' }, write]
-    })
-
   // Each history has a stretch with changes, and an undo after it.
   const parts = fc.tuple(
     upTo(6, keyWrite),
     point,
     upTo(5, change, 1),
     oneIn(40, burst),
-    weighted<Step | Step[]>([4, point], [1, returning]),
+    point,
     upTo(4, weighted<Step>([3, change], [1, point])),
     undo,
     upTo(3, afterwards),
   )
-  return parts.map((steps) => steps.flat().filter((step) => step !== undefined))
+  const plain = parts.map((steps) => steps.flat().filter((step) => step !== undefined))
+  const returning = fc.oneof(...buckets.map((bucket) => returningStepsOf(bucket, undoOf(fc.constant(0), duringUndo))))
+  return weighted<Step[]>([2, plain], [1, fc.tuple(returning, upTo(2, afterwards)).map((steps) => steps.flat())])
+}
+
+/** A key returns to one of its two states after the stretch, which independent random writes would rarely do. */
+function returningStepsOf(bucket: Bucket, anyUndo: fc.Arbitrary<UndoStep>): fc.Arbitrary<Step[]> {
+  const write = keyWritesOf(bucket)
+  const when = is('after-a-point', 'before-the-undo', 'before-its-write')
+  return fc.tuple(write, write, upTo(3, write, 1), anyUndo, when).map(([bad, other, others, random, time]) => {
+    const good = oppositeOf(bad, other)
+    const point = { type: 'point' } as const
+    const stretch = [good, point, ...others.filter((one) => !overlap(one, bad)), bad, point]
+    const undo = { ...random, buckets: [bucket.name], prefix: undefined, keysFrom: undefined, prune: true }
+    if (time === 'after-a-point') return [...stretch, good, point, bad, undo]
+    if (time === 'before-the-undo') return [...stretch, good, undo]
+    return [...stretch, { ...undo, meanwhile: { before: { kind: 'write', count: 1 }, steps: [good] } }]
+  })
+}
+
+/** A write that takes the keys of `write` to another state. For some writes, that is `other` on the same key. */
+function oppositeOf(write: KeyWrite | Transfer, other: KeyWrite | Transfer): KeyWrite | Transfer {
+  if (write.type === 'transfer') return { ...write, accounts: write.accounts.toReversed() }
+  if (write.type === 'increment') return { ...write, value: -write.value }
+  if (write.type === 'put') return { ...write, value: 3 - write.value }
+  return 'key' in other ? { ...other, key: write.key } : other
+}
+
+function overlap(one: KeyWrite | Transfer, other: KeyWrite | Transfer): boolean {
+  return 'key' in one && 'key' in other ? one.key === other.key : one.type === other.type
 }
 
 export const anyHistory: fc.Arbitrary<History> = fc

@@ -38,6 +38,8 @@ export interface Place {
 export interface Author {
   /** For an undo, this names its two points. */
   stretch?: string
+  /** For an undo, whether its flags choose the key. */
+  chooses?: (place: Place) => boolean
 }
 
 export interface Write {
@@ -46,7 +48,9 @@ export interface Write {
   readonly before: State
   readonly after: State
   /** What was written, even if it has not changed. One without a key stands for a whole bucket. */
-  readonly targets: readonly { readonly bucket: string; readonly key?: string }[]
+  readonly targets: readonly { readonly bucket: string; readonly key?: string; readonly isTouch?: boolean }[]
+  /** When a command last read keys before this write. */
+  readonly readAtMs?: number | undefined
 }
 
 export interface Point {

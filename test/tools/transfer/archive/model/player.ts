@@ -1,13 +1,13 @@
 // Plays a history in the world, as its application and its operator, and has the oracles judge each command.
 
 import { runCli } from '../../../cli/fake-node.ts'
-import { modeOf, stretchOf, type Undo } from './fates.ts'
+import { isChosen, modeOf, stretchOf, type Undo } from './fates.ts'
 import { type History, type Meanwhile, type PointStep, type RestoreStep, type Step, type Stop } from './histories.ts'
 import { TENANT, type UndoStep } from './histories.ts'
 import { differences, type Model, type Place, type Point } from './model.ts'
 import { judgeKeyHistory, judgeKeyList, judgePoint, judgeRestore, judgeSuccess } from './point-oracle.ts'
 import { type KeyHistory, valuesAt } from './point-oracle.ts'
-import { judgeAdvice, judgeDryRun, judgeUndo } from './undo-oracle.ts'
+import { judgeAdvice, judgeDryRun, judgeUndo, type UndoRun } from './undo-oracle.ts'
 import type { Violation, Violations } from './violation.ts'
 import type { Disturbances, Run, World } from './world.ts'
 
@@ -169,26 +169,35 @@ export class Player {
         const later = model.points.find(({ startedAtMs }) => startedAtMs >= run.startedAtMs)
         undo = { ...planned, later: later ?? pointAt(model, run.startedAtMs) }
       }
-      run.author.stretch = stretchOf(undo)
-      model.undos.push(run.author)
+      this.#noteUndo(run, undo)
       if (dry !== undefined) this.#judge(judgeDryRun(model, dry, isQuiet ? run : undefined))
-      const isRefused = !run.hasDied && run.status !== 0 && model.writes.every(({ author }) => author !== run.author)
-      // The violations of the run are found before the advice changes the cluster, and the advice's are reported first.
-      const violations = [...judgeUndo({ model, undo, run, firstStartedAtMs, savedValues })]
-      if (isRefused) await this.#followAdvice(undo, run)
-      this.#violation ??= violations.find(this.#counts)
+      const job = { model, undo, run, firstStartedAtMs, savedValues }
+      this.#judge(judgeUndo(job))
+      if (!run.hasDied && run.status !== 0) await this.#followAdvice(job)
     }
   }
 
-  async #followAdvice(undo: Undo, refused: Run): Promise<void> {
+  #noteUndo({ author }: Run, undo: Undo): void {
+    author.stretch = stretchOf(undo)
+    author.chooses = (place) => isChosen(undo, place)
+    this.#model.undos.push(author)
+  }
+
+  /** An advised undo must keep the same rules as any other. */
+  async #followAdvice(job: UndoRun): Promise<void> {
+    const { undo, run: refused } = job
     for (const [, line = ''] of refused.stderr.matchAll(/"quorate ([^" ]+ [^"]+)"/g)) {
       const words = (line.match(/(?:'[^']*'|[^\s'])+/g) ?? []).map((word) => word.replaceAll("'", ''))
-      const advised = await this.#world.run(words)
+      const advised = await this.#world.run([...words, '--json'])
       if (words[0] === 'undo') {
-        advised.author.stretch = stretchOf(undo)
-        this.#model.undos.push(advised.author)
+        const names = words.filter((_, at) => words[at - 1] === '--bucket')
+        const buckets = names.includes(`${TENANT}*`) ? undo.buckets : names
+        const flags = { prune: words.includes('--prune'), skipChanged: words.includes('--skip-changed') }
+        const next = { ...undo, buckets, ...flags }
+        this.#noteUndo(advised, next)
+        this.#judge(judgeUndo({ ...job, undo: next, run: advised }))
       }
-      this.#judge(judgeAdvice(this.#model, undo, advised))
+      this.#judge(judgeAdvice(this.#model, undo, refused, advised))
       await this.#world.deleteOtherBuckets()
       await this.#findPoints()
     }

@@ -36,21 +36,26 @@ export function* judgeUndo(job: UndoRun): Violations {
 /** `real` is the run that followed, if nothing has disturbed it. */
 export function* judgeDryRun(model: Model, dry: Run, real?: Run): Violations {
   if (model.writes.some(({ author }) => author === dry.author)) yield ['reports', 'a dry run has changed the cluster']
+  // A run that is refused prints no summary.
+  const counts = real?.stdout === '' ? [] : COUNTS
   const outcomeOf = (run: Run): string =>
-    `status ${run.status}, counts ${COUNTS.map((name) => summaryOf(run)[name]).join()}`
+    `status ${run.status}, counts ${counts.map((name) => summaryOf(run)[name]).join()}`
   if (real !== undefined && outcomeOf(dry) !== outcomeOf(real))
     yield ['reports', `the dry run has ${outcomeOf(dry)}, but the real run has ${outcomeOf(real)}`]
 }
 
 /** `advised` is the run of a command that a refusal of `undo` has named. */
-export function* judgeAdvice(model: Model, { later }: Undo, advised: Run): Violations {
+export function* judgeAdvice(model: Model, { later }: Undo, refused: Run, advised: Run): Violations {
   const { startedAtMs, endedAtMs, author } = advised
+  if ([refused, advised].every(({ stderr }) => stderr.includes('could leave half a transaction')))
+    yield ['4', 'the advised command is refused for the same reason']
+  // `judgeUndo` judges the writes of an undo.
+  if (author.stretch !== undefined) return
   const before = model.stateAt(startedAtMs)
   const writesSince = model.writesBetween(later.endedAtMs, startedAtMs)
-  const isOfOthers = (write: Write): boolean => author.stretch === undefined || write.author.stretch !== author.stretch
   for (const place of differences(later.state, before, endedAtMs)) {
     const [held, left] = [valuesOf(before, place, endedAtMs), valuesOf(model.state, place, endedAtMs)]
-    if (!areSame(held, left) && writesSince.some((write) => isOfOthers(write) && reaches(write, place)))
+    if (!areSame(held, left) && writesSince.some((write) => reaches(write, place)))
       yield ['4', `the advised command turned ${named(place)} from ${shown(held)}, a later write, into ${shown(left)}`]
   }
 }
@@ -111,7 +116,11 @@ function* judgeKeyWrite(job: UndoRun, write: Write, place: Place): Violations {
   if (mode === 'counter' && wasPutBack && after.length > 0 && before.length > 0)
     return yield ['4', `${deed}, and so put the counter back twice`]
 
-  const fates = fatesOfKey(viewAt(job, write.atMs), place)
+  // A touch keeps the ETag, so no condition can notice one that follows the last read.
+  const { readAtMs = write.atMs } = write
+  const unseen = writesSince(readAtMs)
+  const isOnlyTouched = unseen.length > 0 && unseen.every(({ targets }) => targets.some(({ isTouch }) => isTouch))
+  const fates = fatesOfKey(viewAt(job, isOnlyTouched ? readAtMs : write.atMs), place)
   const isRaced = writesSince(run.startedAtMs).some(({ author }) => author !== run.author)
   const wasDue = fatesOfKey(viewAt(job, run.startedAtMs), place).includes('due')
   if (isRaced && (wasDue || fates.includes('due')) && isMerged(mode, { before, after, earlier, later })) return
@@ -159,11 +168,15 @@ function* judgeOutcome(job: UndoRun): Violations {
 
   const keys = keysOf(undo).map((place) => ({ place, mode: modeOf(undo, place.bucket), ...fatesDuring(job, place) }))
   const guarded = undo.skipChanged ? [] : keys.filter(({ mode }) => mode === 'atomic')
-  const blocking = guarded.find(({ fates }) => fates.every(stays))
+  // A list that chooses nothing to write splits no transaction.
+  const mayIgnore = ({ key }: Place): boolean => !hasWritten && undo.keysFrom?.includes(key) === false
+  const blocking = guarded.find(({ place, fates }) => fates.every(stays) && !mayIgnore(place))
   if (blocking && (hasWritten || status !== 4))
     return yield ['1', `${named(blocking.place)} stays, so undo must write nothing and exit with 4`]
   const mayBeBlocked = guarded.some(({ fates, isRaced }) => fates.some(stays) && (isRaced || !hasWritten))
-  if (status === 4 && mayBeBlocked) return
+  // A transaction that meets a changed key ends the run, which advises the command for the rest.
+  const mayHaveCollided = keys.some(({ mode, isRaced }) => mode === 'atomic' && isRaced)
+  if (status === 4 && (mayBeBlocked || (mayHaveCollided && run.stderr.includes('goes on with what is left')))) return
 
   for (const { place, mode, fates, isRaced } of keys) {
     const wanted = valuesOf(undo.earlier.state, place, run.endedAtMs)

@@ -17,7 +17,7 @@ import { startNode, type TestNode } from '../../../../server/http/in-memory-node
 import { send } from '../../../../system/integration/stored-values.ts'
 import { agreeIfAsked, type Ran } from '../../../cli/fake-node.ts'
 import { apply } from './application.ts'
-import { type Interceptor, interceptCalls } from './calls.ts'
+import { effectOf, type Interceptor, interceptCalls } from './calls.ts'
 import { type ApplicationWrite, type Call, DAY_MS, type History, SECOND_MS, type Stop } from './histories.ts'
 import { type Author, type BucketState, differences, type Line, Model, type Place, type Settings } from './model.ts'
 import { type Values, valuesIn, type Write } from './model.ts'
@@ -34,11 +34,14 @@ export interface Disturbances {
   readonly meanwhile?: { readonly before: Call | 'answer'; readonly work: () => Promise<void> } | undefined
 }
 
+interface KnownOfWrite extends Pick<Write, 'readAtMs'> {
+  readonly buckets?: readonly string[]
+  readonly written?: Write['targets']
+}
+
 const APPLICATION: Author = {}
 /** Syncs cost nothing there. */
 const MEMORY_DIRECTORY = '/dev/shm'
-/** These requests write no key. */
-const READING_PATHS = /^\/v1\/(snapshots|changes)/
 
 export class World {
   readonly url: string
@@ -104,7 +107,7 @@ export class World {
     const targets = await apply(this.url, this.model.state, write)
     if (targets.length > 0) {
       this.note(JSON.stringify(write))
-      await this.#record(APPLICATION, [write.bucket], targets)
+      await this.#record(APPLICATION, { buckets: [write.bucket], written: targets })
     }
     this.pass(1)
   }
@@ -112,9 +115,10 @@ export class World {
   /** Runs a command on a terminal, and agrees if it asks. */
   async run(words: readonly string[], { stop, meanwhile }: Disturbances = {}): Promise<Run> {
     const author: Author = {}
-    const counts: Record<Call['kind'], number> = { request: 0, post: 0, directory: 0 }
+    const counts: Record<Call['kind'], number> = { request: 0, post: 0, write: 0, directory: 0 }
     const snapshots: string[] = []
     let hasDied = false
+    let readAtMs: number | undefined
     const isNow = (call: Call | 'answer' | undefined, kinds: readonly Call['kind'][]): boolean =>
       typeof call === 'object' && kinds.includes(call.kind) && counts[call.kind] === call.count
     const step = async <Result>(kinds: readonly Call['kind'][], effect: () => Promise<Result>): Promise<Result> => {
@@ -131,16 +135,20 @@ export class World {
     const interceptor: Interceptor = {
       files: [],
       changeDirectory: (change) => step(['directory'], change),
-      request: ({ method, path }, sendRequest) => {
+      request: (request, sendRequest) => {
+        const { method, path } = request
+        const kinds: Call['kind'][] = method === 'GET' ? ['request'] : ['request', 'post']
+        if (effectOf(request) === 'writes') kinds.push('write')
         const effect = async () => {
           this.pass(1)
           const reply = await sendRequest()
           if (method === 'POST' && path.split('?')[0] === '/v1/snapshots' && reply.ok && reply.status < 300)
             snapshots.push((JSON.parse(reply.body.toString()) as { id: string }).id)
-          if (words[0] === 'undo' && method !== 'GET' && !READING_PATHS.test(path)) await this.#record(author)
+          if (effectOf(request) === 'reads-keys') readAtMs = Date.now()
+          if (words[0] === 'undo' && kinds.includes('write')) await this.#record(author, { readAtMs })
           return reply
         }
-        const reply = turn.then(() => step(method === 'GET' ? ['request'] : ['request', 'post'], effect))
+        const reply = turn.then(() => step(kinds, effect))
         turn = reply.catch(() => {})
         return reply
       },
@@ -197,7 +205,8 @@ export class World {
   }
 
   /** Reads the buckets, and adds a write to the model if it has targets or has changed something. */
-  async #record(author: Author, buckets = this.#buckets, written: Write['targets'] = []): Promise<void> {
+  async #record(author: Author, known: KnownOfWrite = {}): Promise<void> {
+    const { buckets = this.#buckets, written = [], readAtMs } = known
     const before = this.model.state
     const after = new Map(before)
     for (const name of buckets) {
@@ -211,7 +220,8 @@ export class World {
       (name) => !isDeepStrictEqual(before.get(name)?.settings, after.get(name)?.settings),
     )
     const targets = [...written, ...changed]
-    if (targets.length > 0 || hasOtherSettings) this.model.writes.push({ author, atMs, before, after, targets })
+    if (targets.length > 0 || hasOtherSettings)
+      this.model.writes.push({ author, atMs, before, after, targets, readAtMs })
   }
 
   async #readBucket(name: string): Promise<BucketState> {
