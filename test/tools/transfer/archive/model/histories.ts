@@ -252,22 +252,39 @@ function stepsOf(buckets: readonly Bucket[]): fc.Arbitrary<Step[]> {
     upTo(3, afterwards),
   )
   const plain = parts.map((steps) => steps.flat().filter((step) => step !== undefined))
+  const weightOfReturning = buckets.every(({ settings }) => settings.conflict === 'atomic') ? 4 : 1
   const returning = fc.oneof(...buckets.map((bucket) => returningStepsOf(bucket, undoOf(fc.constant(0), duringUndo))))
-  return weighted<Step[]>([2, plain], [1, fc.tuple(returning, upTo(2, afterwards)).map((steps) => steps.flat())])
+  return weighted<Step[]>(
+    [3, plain],
+    [weightOfReturning, fc.tuple(returning, upTo(2, afterwards)).map((steps) => steps.flat())],
+  )
 }
 
-/** A key returns to one of its two states after the stretch, which independent random writes would rarely do. */
+/**
+ * After the stretch, a key returns to one of its two states, or gets a third one just before the undo writes it.
+ * Independent random writes would rarely do that.
+ */
 function returningStepsOf(bucket: Bucket, anyUndo: fc.Arbitrary<UndoStep>): fc.Arbitrary<Step[]> {
   const write = keyWritesOf(bucket)
-  const when = is('after-a-point', 'before-the-undo', 'before-its-write')
-  return fc.tuple(write, write, upTo(3, write, 1), anyUndo, when).map(([bad, other, others, random, time]) => {
+  const when = is('after-a-point', 'before-the-undo', 'before-its-write', 'third-state')
+  return fc.tuple(write, write, upTo(2, write), anyUndo, when).map(([bad, other, others, random, time]) => {
     const good = oppositeOf(bad, other)
     const point = { type: 'point' } as const
-    const stretch = [good, point, ...others.filter((one) => !overlap(one, bad)), bad, point]
-    const undo = { ...random, buckets: [bucket.name], prefix: undefined, keysFrom: undefined, prune: true }
+    // This key stays due, which shows whether a transaction of the undo has committed.
+    const bystander = { type: 'put', bucket: bucket.name, key: 'c/1', value: 1, livesMs: null } as const
+    const stretch = [good, point, ...others.filter((one) => !overlap(one, bad)), bystander, bad, point]
+    const undo = {
+      ...random,
+      buckets: [bucket.name],
+      prefix: undefined,
+      keysFrom: undefined,
+      prune: true,
+      skipChanged: false,
+    }
     if (time === 'after-a-point') return [...stretch, good, point, bad, undo]
     if (time === 'before-the-undo') return [...stretch, good, undo]
-    return [...stretch, { ...undo, meanwhile: { before: { kind: 'write', count: 1 }, steps: [good] } }]
+    const racing = time === 'third-state' ? { ...bad, ...('value' in bad && { value: 3 }) } : good
+    return [...stretch, { ...undo, stops: [], meanwhile: { before: { kind: 'write', count: 1 }, steps: [racing] } }]
   })
 }
 

@@ -141,8 +141,11 @@ function isMerged(mode: Mode | undefined, values: Record<'before' | 'after' | 'e
   if (!isDataType(mode)) return false
   const entriesOf = ([value]: Values) => JSON.parse(value?.text ?? '{}') as Record<string, unknown>
   const isSame = (name: string, one: Values, other: Values): boolean => entriesOf(one)[name] === entriesOf(other)[name]
+  // A removal leaves nothing that could win against the field that undo writes.
+  const mayGoBack = (name: string): boolean =>
+    !isSame(name, earlier, later) && (isSame(name, before, later) || !(name in entriesOf(before)))
   return Object.keys({ ...entriesOf(before), ...entriesOf(after) }).every(
-    (name) => isSame(name, before, after) || (isSame(name, after, earlier) && !isSame(name, earlier, later)),
+    (name) => isSame(name, before, after) || (isSame(name, after, earlier) && mayGoBack(name)),
   )
 }
 
@@ -237,6 +240,10 @@ function fatesDuring(job: UndoRun, place: Place): { fates: KeyFate[]; isRaced: b
 function wasBackDuring(job: UndoRun, place: Place): boolean {
   const { model, undo, run } = job
   if (ownWrites(job).some((write) => reaches(write, place))) return true
+  // An element that a client writes after the last read survives, so the update of undo may change nothing.
+  const mode = modeOf(undo, place.bucket)
+  const isRewrite = (write: Write): boolean => reaches(write, place) && valuesOf(write.after, place, 0).length > 0
+  if ((mode === 'set' || mode === 'map') && othersWrites(job).some(isRewrite)) return true
   return [run.startedAtMs, ...othersWrites(job).map(({ atMs }) => atMs + 1)].some((atMs) =>
     [atMs, run.endedAtMs].some((nowMs) =>
       areSame(valuesOf(model.stateAt(atMs), place, nowMs), valuesOf(undo.earlier.state, place, nowMs)),

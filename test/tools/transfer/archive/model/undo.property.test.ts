@@ -4,10 +4,11 @@
 // UNDO_MODEL_RUNS sets the number of histories. UNDO_MODEL_RULES, such as "1,points", checks only those of `RULES`.
 
 import * as fc from 'fast-check'
-import { test } from 'vitest'
+import { expect, test } from 'vitest'
 import { runDetailsOf } from '../../../../run-details.ts'
 import { IS_RELEASE, TEST_MS_MAX } from '../../../../suites.ts'
-import { anyHistory } from './histories.ts'
+import { anyHistory, HOUR_MS, type Step, type UndoStep } from './histories.ts'
+import type { Mode } from './model.ts'
 import { Player } from './player.ts'
 import { type Rule, RULES } from './violation.ts'
 import { World } from './world.ts'
@@ -35,4 +36,41 @@ test('the commands of an archive keep their rules', { timeout: TEST_MS_MAX + RUN
   })
   const { failed, numRuns, seed, errorInstance } = await runDetailsOf(property, { numRuns: RUNS })
   if (failed) throw new Error(`History ${numRuns} of seed ${seed} fails.`, { cause: errorInstance })
+})
+
+const POINT: Step = { type: 'point' }
+const UNDO: UndoStep = {
+  type: 'undo',
+  buckets: ['b'],
+  to: 0,
+  span: 0,
+  slackMs: 0,
+  prune: false,
+  skipChanged: false,
+  dryRun: false,
+  stops: [],
+}
+
+function write(type: 'put' | 'add-sibling', value: number, livesMs: number | null = null): Step {
+  return { type, bucket: 'b', key: 'k', value, livesMs }
+}
+
+/** Returns the outcome of the last command. */
+async function play(conflict: Mode, steps: readonly Step[]): Promise<string | undefined> {
+  const world = await World.start()
+  const history = { buckets: [{ name: 'b', settings: { conflict } }], beforeMidnightMs: 12 * HOUR_MS, steps }
+  expect(await new Player(world, () => true).play(history)).toBeUndefined()
+  return world.log.at(-1)
+}
+
+test('undo puts back the other siblings if the first expires after its write', async () => {
+  const meanwhile = { before: { kind: 'post', count: 5 }, steps: [{ type: 'wait', ms: 2 * HOUR_MS }] } as const
+  const siblings = [write('add-sibling', 1, HOUR_MS), write('add-sibling', 2)]
+  const steps = [...siblings, POINT, write('put', 3), POINT, { ...UNDO, meanwhile }]
+  expect(await play('siblings', steps)).toMatch(/status 0 .*"restored":1/)
+})
+
+test('an empty list is not refused for an atomic key that has changed again', async () => {
+  const steps = [write('put', 1), POINT, write('put', 2), POINT, write('put', 3), { ...UNDO, keysFrom: [] }]
+  expect(await play('atomic', steps)).toMatch(/status 0 .*"unlisted":1/)
 })
