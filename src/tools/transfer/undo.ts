@@ -17,7 +17,7 @@ import { commandOf, type UndoOptions } from './undo/options.ts'
 import { BucketPlan, type UndoRun } from './undo/plan.ts'
 import { UndoReport } from './undo/report.ts'
 import { saveReplaced } from './undo/save.ts'
-import { findTargets } from './undo/targets.ts'
+import { checkNotDeleted, findTargets } from './undo/targets.ts'
 import { refusalOf } from './undo/whole-transactions.ts'
 
 interface FoundStretches {
@@ -125,6 +125,10 @@ async function carryOut(run: UndoRun, plans: readonly BucketPlan[], env: Restore
   // The archive has gone on while the plan was made and the user read it.
   const archive = await Archive.open(run.archive.path)
   for (const { later } of plans) await later.catchUp(archive)
+  await checkNotDeleted(
+    run.connection,
+    plans.map(({ target }) => target),
+  )
   const backup = await saveReplaced(run, plans, env)
   run.report.beginWrites()
   try {

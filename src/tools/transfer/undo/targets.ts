@@ -3,7 +3,7 @@
 import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { bodyIn, failure } from '../../command/answers.ts'
 import { BODY } from '../../command/bodies.ts'
-import { CommandError } from '../../command/exit-status.ts'
+import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { escapeText, quote } from '../../command/text.ts'
 import { type Archive, nameOf } from '../archive/points.ts'
 import type { Stretch } from '../archive/stretch.ts'
@@ -103,6 +103,17 @@ function warnOfSettings({ earlier }: Stretch, { name, settings }: Bucket, warn: 
     ({ setting, from, to }) => `${setting}=${textOf(to)} (it had ${textOf(from)})`,
   )
   if (each.length > 0) warn(`the bucket ${quote(name)} keeps its changed settings: ${escapeText(each.join(', '))}`)
+}
+
+/** A write would bring back a bucket that has been deleted since the plan, and without its settings. */
+export async function checkNotDeleted(connection: ClusterConnection, targets: readonly UndoTarget[]): Promise<void> {
+  const configured = await configuredBuckets(connection)
+  for (const { bucket, fate, isConfigured } of targets)
+    if (fate === 'exists' && isConfigured && !configured.has(bucket.name))
+      throw new CommandError(
+        `nothing was undone, because the bucket ${quote(bucket.name)} has been deleted meanwhile; run the command again for a new plan`,
+        EXIT.quorumNotMet,
+      )
 }
 
 /** Returns the bucket as the cluster then has it. */
