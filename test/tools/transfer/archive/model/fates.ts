@@ -2,8 +2,18 @@
 // the undo may choose any of them.
 
 import { isRecordKey } from '../../../../../src/support/prefix-scope.ts'
-import { areAmong, areSame, type Author, differences, type Mode, type Model, type Place } from './model.ts'
-import { type Point, reaches, valuesOf } from './model.ts'
+import {
+  areAmong,
+  areSame,
+  type Author,
+  differences,
+  type Mode,
+  type Model,
+  type Place,
+  type Point,
+  reaches,
+  valuesOf,
+} from './model.ts'
 
 /** What the operator has asked for. */
 export interface Undo {
@@ -54,7 +64,7 @@ export function keysOf({ earlier, later, buckets, prefix = '' }: Undo): Place[] 
 export function fateOfBucket(model: Model, { earlier, later }: Undo, bucket: string, atMs: number): BucketFate {
   const modes = [earlier, later].flatMap(({ state }) => state.get(bucket)?.settings.conflict ?? [])
   const current = model.stateAt(atMs).get(bucket)
-  if (current) return modes.every((mode) => mode === current.settings.conflict) ? 'present' : 'other-mode'
+  if (current) return modes[0] === current.settings.conflict ? 'present' : 'other-mode'
   if (later.state.has(bucket)) return new Set(modes).size === 1 ? 'stays-deleted' : 'unclear'
   return model.writesBetween(later.startedAtMs, atMs).some(({ after }) => after.has(bucket)) ? 'unclear' : 'comes-back'
 }

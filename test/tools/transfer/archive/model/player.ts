@@ -2,11 +2,26 @@
 
 import { runCli } from '../../../cli/fake-node.ts'
 import { isChosen, modeOf, stretchOf, type Undo } from './fates.ts'
-import { type History, type Meanwhile, type PointStep, type RestoreStep, type Step, type Stop } from './histories.ts'
-import { TENANT, type UndoStep } from './histories.ts'
+import {
+  type History,
+  type Meanwhile,
+  type PointStep,
+  type RestoreStep,
+  type Step,
+  type Stop,
+  TENANT,
+  type UndoStep,
+} from './histories.ts'
 import { differences, type Model, type Place, type Point } from './model.ts'
-import { judgeKeyHistory, judgeKeyList, judgePoint, judgeRestore, judgeSuccess } from './point-oracle.ts'
-import { type KeyHistory, valuesAt } from './point-oracle.ts'
+import {
+  judgeKeyHistory,
+  judgeKeyList,
+  judgePoint,
+  judgeRestore,
+  judgeSuccess,
+  type KeyHistory,
+  valuesAt,
+} from './point-oracle.ts'
 import { judgeAdvice, judgeDryRun, judgeUndo, type UndoRun } from './undo-oracle.ts'
 import type { Violation, Violations } from './violation.ts'
 import type { Disturbances, Run, World } from './world.ts'

@@ -4,8 +4,18 @@ import { isDeepStrictEqual } from 'node:util'
 import { isRecordKey } from '../../../../../src/support/prefix-scope.ts'
 import type { Ran } from '../../../cli/fake-node.ts'
 import { keysOf, type Undo } from './fates.ts'
-import { areSame, differences, type Line, liveAt, type Model, type Place, type Point } from './model.ts'
-import { type Values, valuesIn, valuesOf } from './model.ts'
+import {
+  areSame,
+  differences,
+  type Line,
+  liveAt,
+  type Model,
+  type Place,
+  type Point,
+  type Values,
+  valuesIn,
+  valuesOf,
+} from './model.ts'
 import { sumOf } from './undo-oracle.ts'
 import { named, shown, type Violations } from './violation.ts'
 

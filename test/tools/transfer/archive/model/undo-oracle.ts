@@ -4,8 +4,22 @@ import { isDeepStrictEqual } from 'node:util'
 import { isRecordKey } from '../../../../../src/support/prefix-scope.ts'
 import { fateOfBucket, fatesOfKey, type KeyFate, keysOf, modeOf, type Undo, type View } from './fates.ts'
 import { ACCOUNTS, SECOND_MS } from './histories.ts'
-import { amountOf, areAmong, areSame, differences, isDataType, type Mode, type Model, type Place } from './model.ts'
-import { reaches, type State, type Values, valuesOf, without, type Write } from './model.ts'
+import {
+  amountOf,
+  areAmong,
+  areSame,
+  differences,
+  isDataType,
+  type Mode,
+  type Model,
+  type Place,
+  reaches,
+  type State,
+  type Values,
+  valuesOf,
+  without,
+  type Write,
+} from './model.ts'
 import { named, type Rule, shown, type Violations } from './violation.ts'
 import type { Run } from './world.ts'
 

@@ -55,12 +55,14 @@ function write(type: 'put' | 'add-sibling', value: number, livesMs: number | nul
   return { type, bucket: 'b', key: 'k', value, livesMs }
 }
 
-/** Returns the outcome of the last command. */
+/** Returns the outcome of the first undo. */
 async function play(conflict: Mode, steps: readonly Step[]): Promise<string | undefined> {
   const world = await World.start()
   const history = { buckets: [{ name: 'b', settings: { conflict } }], beforeMidnightMs: 12 * HOUR_MS, steps }
   expect(await new Player(world, () => true).play(history)).toBeUndefined()
-  return world.log.at(-1)
+  return world.log
+    .slice(world.log.findIndex((line) => line.includes('quorate undo')))
+    .find((line) => line.includes(' status '))
 }
 
 test('undo puts back the other siblings if the first expires after its write', async () => {
@@ -73,4 +75,10 @@ test('undo puts back the other siblings if the first expires after its write', a
 test('an empty list is not refused for an atomic key that has changed again', async () => {
   const steps = [write('put', 1), POINT, write('put', 2), POINT, write('put', 3), { ...UNDO, keysFrom: [] }]
   expect(await play('atomic', steps)).toMatch(/status 0 .*"unlisted":1/)
+})
+
+test('undo does not write into a bucket that is deleted while it asks', async () => {
+  const meanwhile = { before: 'answer', steps: [{ type: 'delete-bucket', bucket: 'b' }] } as const
+  const steps = [write('put', 1), POINT, { type: 'clear-bucket', bucket: 'b' } as const, POINT, { ...UNDO, meanwhile }]
+  expect(await play('lww', steps)).toMatch(/status 4 .*has been deleted meanwhile/)
 })

@@ -14,7 +14,7 @@ export const RULES = {
 
 export type Rule = keyof typeof RULES
 export type Violation = readonly [rule: Rule, message: string]
-export type Violations = Generator<Violation, void>
+export type Violations = Generator<Violation, void, void>
 
 export function named({ bucket, key }: Place): string {
   return `"${key}" in "${bucket}"`

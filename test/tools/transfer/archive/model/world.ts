@@ -19,8 +19,17 @@ import { agreeIfAsked, type Ran } from '../../../cli/fake-node.ts'
 import { apply } from './application.ts'
 import { effectOf, type Interceptor, interceptCalls } from './calls.ts'
 import { type ApplicationWrite, type Call, DAY_MS, type History, SECOND_MS, type Stop } from './histories.ts'
-import { type Author, type BucketState, differences, type Line, Model, type Place, type Settings } from './model.ts'
-import { type Values, valuesIn, type Write } from './model.ts'
+import {
+  type Author,
+  type BucketState,
+  differences,
+  type Line,
+  Model,
+  type Place,
+  type Values,
+  valuesIn,
+  type Write,
+} from './model.ts'
 
 export interface Run extends Ran {
   readonly author: Author
@@ -234,7 +243,7 @@ export class World {
       for (const line of lines) keys.set(line.key, valuesIn(line))
       query = head.more ? `&cursor=${encodeURIComponent(head.cursor ?? '')}` : null
     }
-    return { isConfigured: configured, settings: { ...settings } as Settings, keys }
+    return { isConfigured: configured, settings: { ...settings }, keys }
   }
 }
 
