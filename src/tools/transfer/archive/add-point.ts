@@ -19,14 +19,8 @@ import { BrokenChain, type Chain, ChainReader, changesBetween, holdsBucket, isRe
 import { afterListings } from './feed-changes.ts'
 import { PointLayout, usesFeed } from './point-layout.ts'
 import { type Archive, type BucketChanges, type BucketSize, nameOf, type Point, type Retention } from './points.ts'
-import {
-  archivedMsAfter,
-  beforeLossesAfter,
-  FULL,
-  type Placement,
-  placementAfter,
-  placementOfRepeat,
-} from './schedule.ts'
+import { archivedMsAfter, beforeLossesAfter } from './retention.ts'
+import { FULL, type Placement, placementAfter, placementOfRepeat } from './schedule.ts'
 
 export interface PointJob {
   readonly archive: Archive

@@ -11,7 +11,7 @@ import { lockArchive } from './archive-lock.ts'
 import { rowOf } from './history.ts'
 import { type PointAnswer, POLL_MS, pointOrLock, PointRequests } from './point-requests.ts'
 import { Archive, covers, nameOf, type Point, type Retention } from './points.ts'
-import { expiredAmong } from './schedule.ts'
+import { expiredAmong } from './retention.ts'
 
 export interface ArchiveOptions {
   readonly keepAllMs: number | undefined

@@ -1,14 +1,6 @@
-// Decides on which file a new point builds, how old it makes the others, and which of those have expired.
+// Decides on which file a new point builds.
 
-import {
-  type BeforeLoss,
-  type BucketSize,
-  isDaily,
-  nameOf,
-  type Point,
-  type PointFile,
-  type Retention,
-} from './points.ts'
+import { isDaily, type Point, type PointFile } from './points.ts'
 
 export interface Placement {
   /** The files of the point from which the new one differs. None for a full backup. */
@@ -20,8 +12,6 @@ export const FULL: Placement = { base: [], level: 0 }
 
 /** A chain has at most this many differences of one level, so a day of minutes needs at most 36 files. */
 const DIFFERENCES_PER_LEVEL = 15
-/** A pause or a clock's jump counts for no more than this. */
-const GAP_MS_MAX = 3_600_000
 
 /** Each day in UTC begins with a full backup. */
 export function placementAfter(points: readonly Point[], nowMs: number): Placement {
@@ -50,45 +40,4 @@ function placementOn(files: readonly PointFile[], floor: PointFile | undefined):
     if (count < DIFFERENCES_PER_LEVEL) return { base, level }
     base = base.slice(count)
   }
-}
-
-export function archivedMsAfter(previous: Point | undefined, startedAt: string): number {
-  if (previous === undefined) return 0
-  const gapMs = Date.parse(startedAt) - Date.parse(previous.startedAt)
-  return previous.archivedMs + Math.min(Math.max(0, gapMs), GAP_MS_MAX)
-}
-
-/** The recent losses that a new daily point with these sizes knows of. */
-export function beforeLossesAfter(
-  points: readonly Point[],
-  sizes: readonly BucketSize[],
-  { keepMs }: Retention,
-): BeforeLoss[] {
-  const daily = points.findLast(isDaily)
-  if (daily === undefined) return []
-  const nowMs = (points.at(-1) as Point).archivedMs
-  const current = daily.beforeLosses.filter(({ archivedMs }) => nowMs - archivedMs <= 2 * keepMs)
-  const keysNow = new Map(sizes.map(({ bucket, keys }) => [bucket, keys]))
-  const halved = daily.sizes.filter(({ bucket, keys }) => keys > 0 && (keysNow.get(bucket) ?? 0) <= keys / 2)
-  return [...current, ...halved.map((size) => ({ ...size, name: nameOf(daily), archivedMs: daily.archivedMs }))]
-}
-
-/** For each bucket, the point that outstays `--keep`. Of several, it is the one with the most keys. */
-function keptForLosses(points: readonly Point[], nowMs: number, keepMs: number): Set<string> {
-  const names = new Set(points.map(nameOf))
-  const isDue = ({ name, archivedMs }: BeforeLoss): boolean =>
-    names.has(name) && nowMs - archivedMs > keepMs && nowMs - archivedMs <= 2 * keepMs
-  const due = points.findLast(isDaily)?.beforeLosses.filter(isDue) ?? []
-  const largest = new Map(due.toSorted((a, b) => a.keys - b.keys).map(({ bucket, name }) => [bucket, name]))
-  return new Set(largest.values())
-}
-
-/** The points that are past their time, and whose files no other point needs. The newest come first. */
-export function expiredAmong(points: readonly Point[], { keepAllMs, keepMs }: Retention): Point[] {
-  const nowMs = points.at(-1)?.archivedMs ?? 0
-  const beforeLosses = keptForLosses(points, nowMs, keepMs)
-  const isKept = (point: Point): boolean =>
-    beforeLosses.has(nameOf(point)) || nowMs - point.archivedMs <= Math.max(keepAllMs, isDaily(point) ? keepMs : 0)
-  const needed = new Set(points.filter(isKept).flatMap(({ files }) => files.map(({ name }) => name)))
-  return points.filter((point) => !needed.has(nameOf(point))).reverse()
 }

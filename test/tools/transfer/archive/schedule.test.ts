@@ -2,13 +2,8 @@
 
 import { expect, test } from 'vitest'
 import { isDaily, nameOf, type Point } from '../../../../src/tools/transfer/archive/points.ts'
-import {
-  archivedMsAfter,
-  beforeLossesAfter,
-  expiredAmong,
-  placementAfter,
-  placementOfRepeat,
-} from '../../../../src/tools/transfer/archive/schedule.ts'
+import { archivedMsAfter, beforeLossesAfter, expiredAmong } from '../../../../src/tools/transfer/archive/retention.ts'
+import { placementAfter, placementOfRepeat } from '../../../../src/tools/transfer/archive/schedule.ts'
 
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
