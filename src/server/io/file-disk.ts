@@ -12,6 +12,7 @@ import type { Disk, DiskFile, FileWatch, OpenMode, Space } from '../../support/p
 import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPermissions } from './data-directory.ts'
 import { DirectoryGuard } from './directory-guard.ts'
 import { type DirectoryLock, lockDirectory } from './directory-lock.ts'
+import { spaceOf } from './disk-space.ts'
 import { DiskWatchdog, TICK_MS } from './disk-watchdog.ts'
 import { replaceNewestSegment } from './segment-copy.ts'
 import { open } from './open-file.ts'
@@ -217,18 +218,6 @@ export class FileDisk implements Disk {
     if (name === '' || name.startsWith('.') || name.includes('/')) throw new RangeError(`not a file name: ${name}`)
     return join(this.#path, name)
   }
-}
-
-/**
- * Converts the result of statfs to bytes. Blocks are counted in fragments (`frsize`). `bsize` is only the preferred
- * size of a transfer, and on virtiofs, NFS or ZFS it can be hundreds of times larger. Early releases of Node 26 report
- * no `frsize`. A total of 0 blocks means that the file system reports no size, as on ramfs, an unlimited tmpfs and many
- * FUSE file systems.
- */
-export function spaceOf(stats: { bsize: number; frsize?: number; bavail: number; blocks: number }): Space {
-  if (stats.blocks === 0) return { free: Infinity, total: Infinity }
-  const unit = stats.frsize || stats.bsize
-  return { free: stats.bavail * unit, total: stats.blocks * unit }
 }
 
 const LIMIT_CODES: readonly unknown[] = ['EDQUOT', 'EFBIG']

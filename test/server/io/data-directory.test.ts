@@ -16,7 +16,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { FileDisk, spaceOf } from '../../../src/server/io/file-disk.ts'
+import { spaceOf } from '../../../src/server/io/disk-space.ts'
+import { FileDisk } from '../../../src/server/io/file-disk.ts'
 import {
   checkpointName,
   MANIFEST,

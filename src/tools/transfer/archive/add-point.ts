@@ -1,9 +1,6 @@
 // Adds one point to an archive, by the steps of a backup.
 
-import { statfs } from 'node:fs/promises'
 import { asResult, CommandError, EXIT } from '../../command/exit-status.ts'
-import { unwritableFile } from '../../command/file-errors.ts'
-import { counted, quote } from '../../command/text.ts'
 import { MAY_LACK_KEYS } from '../backup-format.ts'
 import { chooses, isPattern } from '../bucket-patterns.ts'
 import { holdsKeys } from '../bucket-reader.ts'
@@ -19,6 +16,7 @@ import { BrokenChain, type Chain, ChainReader, changesBetween, holdsBucket, isRe
 import { afterListings } from './feed-changes.ts'
 import { PointLayout, usesFeed } from './point-layout.ts'
 import { type Archive, type BucketChanges, type BucketSize, nameOf, type Point, type Retention } from './points.ts'
+import { withRoom } from './room.ts'
 import { archivedMsAfter, beforeLossesAfter } from './retention.ts'
 import { FULL, type Placement, placementAfter, placementOfRepeat } from './schedule.ts'
 
@@ -40,11 +38,6 @@ export interface AddedPoint {
   /** The names and patterns that match no bucket with keys or settings. The point covers them all the same. */
   readonly unmatched: readonly string[]
 }
-
-const FREE_SHARE = 0.1
-const FREE_BYTES_MAX = 5 * 2 ** 30
-/** Room is checked for this many bytes at a time. They include a point's description. */
-const ROOM_BYTES = 1024 * 1024
 
 export async function addPoint(job: PointJob): Promise<AddedPoint> {
   const { archive, env } = job
@@ -146,28 +139,6 @@ export async function unmatchedNames(
   const unmatched: string[] = []
   for (const name of new Set(names)) if (!(await isMatched(name))) unmatched.push(name)
   return unmatched
-}
-
-type Encode = (lines: string | Buffer) => Promise<Buffer>
-
-/** Makes `encode` throw unless its bytes leave room in the file system, which a node may share. */
-export function withRoom(path: string, encode: Encode, uncheckedBytes: number = 0): Encode {
-  let roomBytes = uncheckedBytes
-  return async (lines) => {
-    const bytes = await encode(lines)
-    roomBytes -= bytes.length
-    if (roomBytes >= 0) return bytes
-    const { bsize, blocks, bavail } = await statfs(path).catch((error: unknown) => {
-      throw unwritableFile(path, error, EXIT.failed)
-    })
-    const freeBytesMin = Math.ceil(Math.min(FREE_SHARE * blocks * bsize, FREE_BYTES_MAX))
-    if (bavail * bsize - bytes.length - ROOM_BYTES < freeBytesMin)
-      throw new CommandError(
-        `it would leave less than ${counted(freeBytesMin, 'byte')} free in the file system of ${quote(path)}; make room there, or lower the archive's --keep or --keep-all`,
-      )
-    roomBytes = ROOM_BYTES / 2
-    return bytes
-  }
 }
 
 async function sizesIn(full: Chain): Promise<BucketSize[]> {

@@ -2,7 +2,7 @@
 
 import { rm } from 'node:fs/promises'
 import { CommandError } from '../../command/exit-status.ts'
-import { withRoom } from '../archive/add-point.ts'
+import { withRoom } from '../archive/room.ts'
 import { uniqueTime } from '../archive/points.ts'
 import { bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
 import type { Environment } from '../environment.ts'
