@@ -75,21 +75,27 @@ async function planAndUndo(run: UndoRun, stretches: readonly Stretch[], env: Res
   const between = `between ${span.from} and ${span.to}`
   const linesOfPlan = report.linesOfPlan(plans.length > 1)
   const summary = (): object => ({ ...span, ...report.counts, revived: report.revived })
+  const writing = plans.filter(({ hasWrites, target }) => hasWrites || target.fate === 'to-revive')
+  const agrees = writing.length > 0 ? env.agrees : null
+  const showsPlan = options.dryRun === true || refusal !== null || agrees !== null
+  report.nameChanged(showsPlan ? report.examples.changedSince : [])
   if (options.dryRun) {
     const text = [`${between}: ${report.describe(true)}; nothing was changed`, ...linesOfPlan].join('\n')
     await env.summarize({ ...summary(), dryRun: true, examples: report.examples }, text)
   } else if (refusal !== null) for (const line of linesOfPlan) env.note(line)
   if (refusal !== null) throw refusal
-  const writing = plans.filter(({ hasWrites, target }) => hasWrites || target.fate === 'to-revive')
+  for (const { target, keptRecords } of plans.filter((one) => one.keptRecords > 0))
+    env.warn(
+      `${counted(keptRecords, 'transaction')} in ${quote(target.bucket.name)} may have written keys that stay, and so will not run again`,
+    )
   for (const { target } of writing.filter(({ target, together }) => target.bucket.isAtomic && together === null))
     env.warn(
       `one transaction holds ${TRANSACTION_KEYS_MAX} keys and the bytes of one value, so ${quote(target.bucket.name)} is undone key by key; stop the writers of its keys first`,
     )
   if (!options.dryRun) {
-    if (writing.length > 0 && env.agrees !== null) {
+    if (agrees !== null) {
       for (const line of linesOfPlan) env.note(line)
-      if (!(await env.agrees(`The changes ${between} leave ${report.describe(true)}. Undo them?`)))
-        throw new CommandError('nothing was undone')
+      if (!(await agrees(`Undo the changes ${between}?`))) throw new CommandError('nothing was undone')
     }
     const backup = writing.length > 0 ? await carryOut(run, writing, env) : undefined
     const saved = backup === undefined ? '' : `; ${quote(backup)} has what was replaced`

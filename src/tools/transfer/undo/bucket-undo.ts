@@ -9,7 +9,7 @@ import type { Bucket } from '../buckets.ts'
 import { writtenPrefixOf } from '../restore/key-filter.ts'
 import { idOf, removeIntent, writeIntent } from './intents.ts'
 import { KeyUndo, stateOf } from './key-undo.ts'
-import { type BucketPlan, effectOf, storedValuesOf, type UndoRun } from './plan.ts'
+import { type BucketPlan, storedValuesOf, type UndoRun } from './plan.ts'
 import { revive } from './targets.ts'
 import { undoEach, undoTogether } from './writes.ts'
 
@@ -58,10 +58,11 @@ async function undoKeys(run: UndoRun, plan: BucketPlan, bucket: Bucket, changes:
   for (const [at, { key, outcome }] of jobs.entries()) {
     const hasChanged = outcome === 'changed' || (outcome === 'back' && bucket.isAtomic)
     if (hasChanged) {
-      report.nameChanged(bucket.name, key)
+      report.noteChanged(bucket.name, key)
       plan.left.add(key)
     }
-    const otherwise = hasChanged ? 'changedSince' : 'unchanged'
-    report.add(outcome === 'written' ? effectOf(changes[at] as Change) : otherwise, bucket.name, key)
+    if (outcome === 'written') report.addWrite(plan.target.stretch, changes[at] as Change)
+    else report.add(hasChanged ? 'changedSince' : 'unchanged', bucket.name, key)
   }
+  report.nameChanged()
 }

@@ -4,7 +4,7 @@ import { TRANSACTION_KEYS_MAX } from '../../../server/service/limits.ts'
 import { sizeOf, type Value } from '../../../support/export-record.ts'
 import { isRecordKey } from '../../../support/prefix-scope.ts'
 import { CommandError } from '../../command/exit-status.ts'
-import { counted, escapeText, quote } from '../../command/text.ts'
+import { escapeText, quote } from '../../command/text.ts'
 import type { Archive } from '../archive/points.ts'
 import { type Change, changesOf, isTransactionRecord } from '../archive/stretch-changes.ts'
 import { readResults } from '../bucket-reader.ts'
@@ -18,7 +18,7 @@ import { LeftKeys } from '../restore/left-keys.ts'
 import type { ChosenKeys } from './chosen-keys.ts'
 import { type Intent, readIntents } from './intents.ts'
 import { KeySet } from './key-set.ts'
-import { type KeyPast, liveValues, stateOf, takesSeveralWrites } from './key-undo.ts'
+import { type KeyPast, stateOf, takesSeveralWrites } from './key-undo.ts'
 import { LaterChanges } from './later-changes.ts'
 import type { UndoOptions } from './options.ts'
 import type { UndoReport } from './report.ts'
@@ -57,6 +57,8 @@ export class BucketPlan {
   together: Change[] | null
   hasWrites = false
   hasLaterRecords = false
+  /** The number of the stretch's transactions whose records stay. */
+  keptRecords = 0
   /** Whether a later run needs this one's intent. */
   needsIntent = false
   /** The number of keys in `--keys-from` that changed in the stretch. */
@@ -120,19 +122,13 @@ export class BucketPlan {
 
   /** A record goes only if no key stays that its transaction may have written, because the call could then run again. */
   async #planLaterRecords(): Promise<void> {
-    const { stretch, bucket } = this.target
-    let kept = 0
-    for await (const changes of changesOf(stretch, ({ key }) => isRecordKey(key))) {
+    for await (const changes of changesOf(this.target.stretch, ({ key }) => isRecordKey(key))) {
       const records = changes.filter((change) => this.isLaterRecord(change))
       const { goes = [], stays = [] } = Object.groupBy(records, (record) => this.#fateOf(record))
-      kept += stays.length
+      this.keptRecords += stays.length
       await this.#decide(goes)
     }
     this.#settlePerhapsUndone()
-    if (kept > 0)
-      this.#run.warn(
-        `${counted(kept, 'transaction')} in ${quote(bucket.name)} may have written keys that stay, and so will not run again`,
-      )
   }
 
   /** A record is `elsewhere` if none of its transaction's writes is chosen. */
@@ -191,8 +187,8 @@ export class BucketPlan {
 
   #planWrite(change: Change): void {
     const { index, key, before } = change
-    const { bucket } = this.target
-    this.#run.report.add(effectOf(change), bucket.name, key)
+    const { stretch, bucket } = this.target
+    this.#run.report.addWrite(stretch, change)
     this.keys.add(index)
     this.hasWrites = true
     this.needsIntent ||= bucket.isAtomic || takesSeveralWrites(change, bucket)
@@ -204,7 +200,7 @@ export class BucketPlan {
   #leaveChanged(change: Change): void {
     const exclusion = this.#exclusionOf(change)
     if (exclusion === 'unlisted') return this.#leave(change.key, exclusion, exclusion)
-    this.#run.report.nameChanged(this.target.bucket.name, change.key)
+    this.#run.report.noteChanged(this.target.bucket.name, change.key)
     this.#leave(change.key, 'changed', exclusion ?? 'changedSince')
   }
 
@@ -213,10 +209,6 @@ export class BucketPlan {
     this.left.add(key)
     this.#run.report.add(effect, this.target.bucket.name, key)
   }
-}
-
-export function effectOf({ before }: Change): 'restored' | 'deleted' {
-  return liveValues(before).length > 0 ? 'restored' : 'deleted'
 }
 
 /** Reads at most 1000 keys. */

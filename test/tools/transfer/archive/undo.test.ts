@@ -39,11 +39,12 @@ test('a bad deploy is undone, and the good writes before and after it stay', asy
   })
   await products.setMany({ p1: 3, p601: 3 })
   await orders.setMany({ 'acme/new': 3, 'globex/0': 3 })
-  const counts = { restored: 899, deleted: 0, created: 1, changedSince: 1, status: 4, stderr: saying('"p1"') }
-  expect(await undo('--bucket products --bucket orders --dry-run')).toMatchObject(counts)
+  const counts = { restored: 899, deleted: 0, created: 1, changedSince: 1, status: 4 }
+  const examples = { changedSince: [{ bucket: 'products', key: 'p1' }] }
+  expect(await undo('--bucket products --bucket orders --dry-run')).toMatchObject({ ...counts, examples })
   expect(await products.get('p0')).toBe(0)
   const done = await undo('--bucket products --bucket orders')
-  expect(done).toMatchObject(counts)
+  expect(done).toMatchObject({ ...counts, stderr: saying('"p1"') })
   expect(done.stderr).toContain('stop the writers')
   expect(await products.getMany(['p0', 'p1', 'p599', 'p600', 'p601', 'junk'])).toEqual([2, 3, 1, 2, 3, 0])
   expect(await orders.getMany(['acme/0', 'acme/299', 'acme/new', 'globex/0'])).toEqual([1, 1, 3, 3])
@@ -220,13 +221,54 @@ test('an atomic key that changed again stops the undo, and only whole transactio
   const orderBoth = () => Promise.all([order('a'), order('b')])
   const { undo } = await around(node, orderBoth)
   await shop.set('b/x', 9)
-  expect(await undo('--bucket shop')).toMatchObject({ status: 4, stderr: saying('--skip-changed') })
+  for (const flags of ['--bucket shop', '--bucket shop --dry-run']) {
+    const refused = await undo(flags)
+    expect(refused).toMatchObject({ status: 4, stderr: saying('--skip-changed') })
+    expect(refused.stderr).not.toContain('will not run again')
+  }
   expect(await shop.getMany(keys)).toEqual([1, 1, 9, 1])
   expect(await undo('--bucket shop --prefix a/ --dry-run')).toMatchObject({ status: 0, restored: 2, deleted: 1 })
   expect(await undo('--bucket shop --skip-changed')).toMatchObject({ status: 4, stderr: saying('will not run again') })
   expect(await shop.getMany(keys)).toEqual([0, 0, 9, 0])
   await orderBoth()
   expect(await shop.getMany(keys)).toEqual([1, 1, 9, 0])
+})
+
+test('the text says how many of the deleted keys are records of transactions', async () => {
+  const node = await archivedNode()
+  const shop = await node.db.atomic<number>('shop')
+  const { times } = await around(node, () => shop.transaction((tx) => tx.increment('x'), { idempotencyKey: 'order' }))
+  const undo = async (flag: string) => (await node.cli('undo', ...times, '--bucket', 'shop', '--prune', flag)).stdout
+  expect((await undo('--dry-run')).split('2 to delete (including 1 transaction record)')).toHaveLength(3)
+  expect(await undo('--yes')).toContain('2 deleted (including 1 transaction record)')
+})
+
+test.for(['', 'other\n'])('a list without any key of the stretch deletes no transaction’s record: %j', async (text) => {
+  const node = await archivedNode()
+  const shop = await node.db.atomic<number>('shop')
+  await shop.setMany({ x: 0, other: 0 })
+  const order = () => shop.transaction((tx) => tx.increment('x'), { idempotencyKey: 'order' })
+  // The transaction's key is the same in both points, so no key that stays protects its record.
+  const { undo } = await around(node, () => order().then(() => shop.set('x', 0)))
+  expect(await undo('--bucket shop --dry-run')).toMatchObject({ status: 0, deleted: 1 })
+  const list = join(node.directory, '..', 'keys')
+  writeFileSync(list, text)
+  expect(await undo(`--bucket shop --keys-from ${list}`)).toMatchObject({ status: 0, deleted: 0 })
+  await order()
+  expect(await shop.get('x')).toBe(0)
+})
+
+test('a dry run, a refusal, a question and an unasked run each name every changed key once', async () => {
+  const node = await archivedNode()
+  const shop = await node.db.atomic<number>('shop')
+  await shop.setMany(numbered('k', 8, 1))
+  const { words } = await around(node, () => shop.setMany(numbered('k', 8, 0)))
+  await shop.setMany(numbered('k', 7, 2))
+  for (const flags of ['--dry-run', '--yes', '--skip-changed', '--skip-changed --yes']) {
+    const { status, stdout, stderr } = await agreeIfAsked(() => {}, [...words, '--bucket', 'shop', ...flags.split(' ')])
+    const named = (stdout + stderr).match(/(?<=")k[0-6](?=")/g)?.toSorted()
+    expect([status, named], flags).toEqual([4, numbered('k', 7, 2).map(([key]) => key)])
+  }
 })
 
 test('it asks with the real stretch, and refuses what it cannot undo', async () => {
@@ -244,7 +286,10 @@ test('it asks with the real stretch, and refuses what it cannot undo', async () 
   expect(await undo('--bucket prices --to now --dry-run')).toMatchObject({ status: 0, created: 1 })
   expect(await undo('--bucket prices --from 1h')).toMatchObject({ status: 3, stderr: saying('ended before') })
   const asked = await agreeAfter(() => {}, [...words, '--bucket', 'prices', '--prune'])
-  expect(asked).toMatchObject({ status: 0, stderr: saying(/between \S+Z and \S+Z .* 1 to delete/) })
+  expect(asked).toMatchObject({
+    status: 0,
+    stderr: saying(/1 to delete: "tea"\nUndo the changes between \S+Z and \S+Z\?/),
+  })
 })
 
 test('a stretch that is much wider than the requested one needs its own times', async () => {
