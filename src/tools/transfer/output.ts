@@ -3,7 +3,8 @@
 
 import { createHash, type Hash } from 'node:crypto'
 import { type FileHandle, lstat, readFile, rename, rm, stat, unlink, writeFile } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { basename, dirname, join } from 'node:path'
+import { asOwnerOf } from '../../server/io/effective-user.ts'
 import { open } from '../../server/io/open-file.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'
 import { unwritableFile } from '../command/file-errors.ts'
@@ -29,6 +30,8 @@ export interface Output extends AsyncDisposable {
   saveCheckpoint(): Promise<void>
   /** Empties a file. It must not be called on a stream. */
   startOver(): Promise<void>
+  /** Syncs a file and ends its writes. Some file systems let nobody read it before. `finish` includes this step. */
+  close(): Promise<void>
   /** Completes the output. A file is synced, passed to `beforeReplacing` by its final path, and renamed. */
   finish(beforeReplacing: (path: string) => Promise<void>): Promise<void>
 }
@@ -53,6 +56,19 @@ export async function openOutput(
   } catch (error) {
     throw failureOf(error, `${destination.path}.partial`, EXIT.usage)
   }
+}
+
+/** A new file in an archive. It belongs to the directory's owner, and has no checkpoints, since it is never resumed. */
+export async function openArchiveOutput(path: string): Promise<Output> {
+  try {
+    return new PartialFile(path, null, await createInArchive(`${path}.partial`))
+  } catch (error) {
+    throw unwritableFile(path, error, EXIT.usage)
+  }
+}
+
+function createInArchive(path: string): Promise<FileHandle> {
+  return asOwnerOf(dirname(path), (base) => open(join(base, basename(path)), 'ax+', 0o600))
 }
 
 /** Names the file that the failed system call was about, which is `path` if the call used a descriptor. */
@@ -82,6 +98,7 @@ function streamOutput(stream: StreamDestination): Output {
     checkpoint: () => Promise.resolve(),
     saveCheckpoint: () => Promise.resolve(),
     startOver: () => Promise.reject(new Error('a stream cannot start over')),
+    close: () => Promise.resolve(),
     finish: () => stream.sync(),
     [Symbol.asyncDispose]: () => Promise.resolve(),
   }
@@ -92,8 +109,11 @@ class PartialFile implements Output {
   readonly partialPath: string
   bytes = 0
   readonly #path: string
-  readonly #job: string
-  readonly #handle: FileHandle
+  /** Null for a file in an archive. */
+  readonly #job: string | null
+  #handle: FileHandle
+  /** Null while the file is open. */
+  #closedInode: number | null = null
   #hash: Hash = createHash('sha256')
   /** The latest checkpoint, if it is not on disk yet. */
   #unsaved: string | null = null
@@ -121,7 +141,7 @@ class PartialFile implements Output {
     return new PartialFile(path, job, handle)
   }
 
-  private constructor(path: string, job: string, handle: FileHandle) {
+  constructor(path: string, job: string | null, handle: FileHandle) {
     this.#path = path
     this.partialPath = `${path}.partial`
     this.#job = job
@@ -154,6 +174,7 @@ class PartialFile implements Output {
   }
 
   async checkpoint(state: unknown): Promise<void> {
+    if (this.#job === null) return
     this.#unsaved = JSON.stringify({ job: this.#job, bytes: this.bytes, sha256: this.digest(), state })
     if (performance.now() >= this.#saveAt) await this.saveCheckpoint()
   }
@@ -168,17 +189,24 @@ class PartialFile implements Output {
       // The checkpoint is removed first, so that a crash cannot leave one that describes the discarded bytes.
       this.#unsaved = null
       await rm(`${this.partialPath}.json`, { force: true })
-      await this.#handle.truncate(0)
+      await (this.#job === null ? this.#replace() : this.#handle.truncate(0))
       this.#hash = createHash('sha256')
       this.bytes = 0
       this.#saveAt = 0
     })
   }
 
+  /** A mount of remote storage may be unable to shorten a file. */
+  async #replace(): Promise<void> {
+    await this.#handle.close()
+    await unlink(this.partialPath)
+    this.#handle = await createInArchive(this.partialPath)
+  }
+
   async #save(): Promise<void> {
     if (this.#unsaved === null) return
     await this.#requireOwnFile()
-    await this.#handle.datasync()
+    if (this.#closedInode === null) await this.#handle.datasync()
     await writeFile(`${this.partialPath}.new`, this.#unsaved, { mode: 0o600 }).catch(async (error: unknown) => {
       await rm(`${this.partialPath}.new`, { force: true })
       throw unwritableFile(`${this.partialPath}.new`, error, EXIT.failed)
@@ -188,9 +216,20 @@ class PartialFile implements Output {
     this.#saveAt = performance.now() + CHECKPOINT_INTERVAL_MS
   }
 
+  close(): Promise<void> {
+    return this.#writing(async () => {
+      if (this.#closedInode !== null) return
+      await this.#handle.sync()
+      const { ino } = await this.#handle.stat()
+      this.#closedInode = ino
+      // A mount of remote storage may upload the file only now, so a failure here must precede the rename.
+      await this.#handle.close()
+    })
+  }
+
   finish(beforeReplacing: (path: string) => Promise<void>): Promise<void> {
     return this.#writing(async () => {
-      await this.#handle.sync()
+      await this.close()
       await this.#requireOwnFile()
       await beforeReplacing(this.#path)
       // Check again, because `beforeReplacing` may have taken a while.
@@ -207,8 +246,9 @@ class PartialFile implements Output {
 
   /** False if a second command with the same output has replaced the partial file, or appended to it. */
   async #isOwnFile(): Promise<boolean> {
-    const [own, named] = await Promise.all([this.#handle.stat(), stat(this.partialPath)])
-    return own.ino === named.ino && own.size === this.bytes
+    const inode = this.#closedInode ?? (await this.#handle.stat()).ino
+    const named = await stat(this.partialPath)
+    return named.ino === inode && named.size === this.bytes
   }
 
   async #requireOwnFile(): Promise<void> {

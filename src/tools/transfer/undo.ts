@@ -97,7 +97,7 @@ async function planAndUndo(run: UndoRun, stretches: readonly Stretch[], env: Res
       for (const line of linesOfPlan) env.note(line)
       if (!(await agrees(`Undo the changes ${between}?`))) throw new CommandError('nothing was undone')
     }
-    const backup = writing.length > 0 ? await carryOut(run, writing, env) : undefined
+    const backup = writing.length > 0 ? await carryOut(run, writing) : undefined
     const saved = backup === undefined ? '' : `; ${quote(backup)} has what was replaced`
     await env.summarize({ ...summary(), backup }, `${between}: ${report.describe(false)}${saved}`)
   }
@@ -127,7 +127,7 @@ async function plan(run: UndoRun, stretches: readonly Stretch[]): Promise<Bucket
 }
 
 /** Returns the path of the backup that has what was replaced. */
-async function carryOut(run: UndoRun, plans: readonly BucketPlan[], env: RestoreEnvironment): Promise<string> {
+async function carryOut(run: UndoRun, plans: readonly BucketPlan[]): Promise<string> {
   // The archive has gone on while the plan was made and the user read it.
   const archive = await Archive.open(run.archive.path)
   for (const { later } of plans) await later.catchUp(archive)
@@ -135,7 +135,7 @@ async function carryOut(run: UndoRun, plans: readonly BucketPlan[], env: Restore
     run.connection,
     plans.map(({ target }) => target),
   )
-  const backup = await saveReplaced(run, plans, env)
+  const backup = await saveReplaced(run, plans)
   run.report.beginWrites()
   try {
     for (const one of plans) await undoBucket(run, one)

@@ -47,7 +47,17 @@ test('without SQLite, an archive still has one writer at a time', async () => {
   const directory = scratchDirectory()
   {
     await using _first = await lockArchive(directory)
-    await expect(lockArchive(directory)).rejects.toThrow('another "quorate archive"')
+    expect(await lockArchive(directory)).toBeNull()
+    lacking.mockRestore()
+    expect(await lockArchive(directory)).toBeNull()
   }
-  await using _next = await lockArchive(directory)
+  await using next = await lockArchive(directory)
+  expect(next).not.toBeNull()
+})
+
+test('without SQLite, a command refuses an archive whose lock it cannot see', async () => {
+  const directory = scratchDirectory()
+  await using _first = await lockArchive(directory)
+  using _lacking = vi.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined)
+  await expect(lockArchive(directory)).rejects.toThrow('needs a build of Node with SQLite')
 })

@@ -2,6 +2,7 @@
 //
 // The modules that read files are loaded only if a file is named, because their decoder takes about 10 ms to load.
 
+import { asOwnUser } from '../../../server/io/effective-user.ts'
 import type { Credentials } from '../../command/credentials.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
@@ -58,7 +59,7 @@ function variableOf(name: string, io: CommandIo): string {
 
 async function readCa(path: string): Promise<string> {
   const { readPemFile } = await import('./pem-file.ts')
-  const text = readPemFile(path)
+  const text = await asOwnUser(() => readPemFile(path))
   if (text.includes('CERTIFICATE-----')) return text
   throw new UsageError(`--tls-ca: ${quote(path)} has no certificate in PEM form`)
 }

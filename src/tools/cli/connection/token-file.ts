@@ -8,6 +8,7 @@ import { trimmedToken } from '../../../clients/client/requests/token-source.ts'
 import type { Credentials } from '../../command/credentials.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { escapeText, quote } from '../../command/text.ts'
+import { asOwnUser } from '../../../server/io/effective-user.ts'
 import { reasonOf } from '../../../server/io/system-error.ts'
 import { decodeText } from '../../../support/config/text-file.ts'
 import { looksLikeToken } from '../startup/auth-file.ts'
@@ -48,7 +49,7 @@ export function tokenFromFile(path: string, warn: (line: string) => void): NonNu
 async function readUntilSame(path: string, current: string): Promise<Reading> {
   let before: Reading = { token: current }
   for (let attempt = 0; attempt < REREAD.attempts; attempt++) {
-    const reading = read(path)
+    const reading = await asOwnUser(() => read(path))
     if ('token' in reading && 'token' in before && reading.token === before.token) return reading
     before = reading
     await delay(REREAD.pauseMs)

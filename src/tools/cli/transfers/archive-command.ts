@@ -29,7 +29,7 @@ export async function runArchive(directory: string, command: Command, io: Comman
   using cleanUp = new DisposableStack()
   cleanUp.defer(onSignals(io, () => stop.abort()))
   if (flags.once) return await archiveOnce(directory, options, env, stop.signal)
-  await using archiver = await Archiver.open(directory, options, env)
+  await using archiver = await Archiver.open(directory, options, env, stop.signal)
   if (flags.metricsPort !== undefined) cleanUp.defer(await serveMetrics(flags, io, () => metricsOf(archiver)))
   await archiver.run({ everyMs: every * 1000, retryMs: retryFor * 1000 }, stop.signal)
 }

@@ -10,7 +10,7 @@ import { NoSnapshot, noteLosses, writeBuckets } from '../dump/passes.ts'
 import type { DumpRun } from '../dump/run.ts'
 import { SnapshotKeeper } from '../dump/snapshot.ts'
 import type { Environment } from '../environment.ts'
-import { openOutput } from '../output.ts'
+import { openArchiveOutput } from '../output.ts'
 import { Stopwatch } from '../summary.ts'
 import { BrokenChain, type Chain, ChainReader, changesBetween, holdsBucket, isRecord, openChain } from './chain.ts'
 import { afterListings } from './feed-changes.ts'
@@ -79,7 +79,7 @@ async function writePoint(
   const name = archive.nextName(base.length === 0 ? 'backup' : 'diff')
   const file = archive.pathOf(name)
   const destination = { type: 'file', path: file, [Symbol.asyncDispose]: async () => {} } as const
-  await using output = await openOutput(destination, layout.job(connection.clusterId), false, env)
+  await using output = await openArchiveOutput(file)
   await using keeper = new SnapshotKeeper(connection)
   const policy = repeatsAtomic ? 'none' : 'required'
   const stopwatch = new Stopwatch()
@@ -95,6 +95,7 @@ async function writePoint(
   if (mayLackKeys) env.warn(`the point ${MAY_LACK_KEYS}`)
   const endedAt = new Date().toISOString()
   const own = { name, sha256: await layout.end(output, position), level, isRepeat: repeatsAtomic }
+  await output.close()
 
   await using cleanUp = new AsyncDisposableStack()
   const top = await openChain(archive, [{ ...own, name: `${name}.partial` }], cleanUp)

@@ -7,9 +7,8 @@ import { counted, escapeText, quote } from '../../command/text.ts'
 import { type Environment, NO_PROGRESS } from '../environment.ts'
 import { BrokenInput } from '../input/item.ts'
 import { type AddedPoint, addPoint, unmatchedNames } from './add-point.ts'
-import { lockArchive } from './archive-lock.ts'
 import { rowOf } from './history.ts'
-import { type PointAnswer, POLL_MS, pointOrLock, PointRequests } from './point-requests.ts'
+import { lockUnlessRunning, type PointAnswer, POLL_MS, pointOrLock, PointRequests } from './point-requests.ts'
 import { Archive, covers, nameOf, type Point, type Retention } from './points.ts'
 import { expiredAmong } from './retention.ts'
 
@@ -106,9 +105,8 @@ export class Archiver implements AsyncDisposable {
   readonly #retention: Retention
   readonly #env: Environment
 
-  static async open(path: string, options: ArchiveOptions, env: Environment): Promise<Archiver> {
-    const lock = await lockArchive(path)
-    if (lock === null) throw new CommandError(`another "quorate archive" is adding points to ${quote(path)}`)
+  static async open(path: string, options: ArchiveOptions, env: Environment, signal?: AbortSignal): Promise<Archiver> {
+    const lock = await lockUnlessRunning(path, env, signal)
     return await Archiver.#holding(path, lock, options, env)
   }
 

@@ -5,12 +5,15 @@ import { randomUUID } from 'node:crypto'
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { asOwnerOf } from '../../../server/io/effective-user.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { unwritableFile } from '../../command/file-errors.ts'
 import { jsonObject, numberAt, parseJson, textAt } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
 import type { Environment } from '../environment.ts'
-import { lockArchive } from './archive-lock.ts'
+import { lockArchive, retryLock } from './archive-lock.ts'
+
+type Notes = Pick<Environment, 'note'>
 
 /** The name of the new point's file, or why there is none. */
 export type PointAnswer = { readonly point: string } | Pick<CommandError, 'message' | 'status'>
@@ -22,53 +25,96 @@ const REQUEST = '.request'
 const ANSWER = '.answer'
 /** An answer of this age has nobody waiting for it. */
 const ANSWER_AGE_MS_MAX = 3_600_000
+/** While no point is in progress, a waiting command gives advice after the first time, and ends after the second. */
+const ADVICE_AFTER_MS = 15_000
+const SILENT_MS_MAX = 600_000
+const PARTIAL_POINT = /^\d.*\.partial$/
 
 /**
  * Returns the name of a point that the running archive has begun after this call. If none is running, or it stops
  * meanwhile, the result is the archive's lock instead.
  */
-export async function pointOrLock(
-  path: string,
-  env: Pick<Environment, 'note'>,
-  signal?: AbortSignal,
-): Promise<string | AsyncDisposable> {
-  const free = await lockArchive(path)
-  if (free !== null) return free
-  const file = join(path, FOLDER, randomUUID())
-  await using cleanUp = new AsyncDisposableStack()
-  for (const suffix of [REQUEST, ANSWER]) cleanUp.defer(() => rm(file + suffix, { force: true }).catch(() => {}))
-  await writeRequest(path, file)
-  env.note(`waiting for a point from the "quorate archive" that is running in ${quote(path)}`)
-  while ((await stat(file + REQUEST).catch(() => null)) !== null) {
-    const lock = await lockArchive(path)
-    if (lock !== null) return lock
-    if (signal?.aborted) throw new CommandError('no point was added: the command was stopped')
-    await delay(POLL_MS)
-  }
-  const answer = jsonObject(parseJson(await readFile(file + ANSWER, 'utf8').catch(() => '')))
+export async function pointOrLock(path: string, env: Notes, signal?: AbortSignal): Promise<string | AsyncDisposable> {
+  const note = `waiting for a point from the "quorate archive" that is running in ${quote(path)}`
+  const result = await answerOrLock(path, note, env, signal)
+  if (typeof result !== 'string') return result
+  const answer = jsonObject(parseJson(result))
   const point = textAt(answer, 'point')
   if (point !== null) return point
   const message = textAt(answer, 'message') ?? 'it could not write its answer; its log says whether it added a point'
   throw new CommandError(`the running archive has failed: ${message}`, numberAt(answer, 'status') ?? EXIT.failed)
 }
 
-async function writeRequest(path: string, file: string): Promise<void> {
-  try {
-    await mkdir(join(path, FOLDER), { recursive: true })
+/** Waits for a command that holds the lock for a single point. A running archive differs from that by answering. */
+export async function lockUnlessRunning(path: string, env: Notes, signal?: AbortSignal): Promise<AsyncDisposable> {
+  const result = await answerOrLock(path, `waiting for the command that has locked ${quote(path)}`, env, signal)
+  if (typeof result !== 'string') return result
+  throw new CommandError(`another "quorate archive" is adding points to ${quote(path)}`)
+}
+
+/** The text of the answer is empty if the archive could not write it. */
+async function answerOrLock(
+  path: string,
+  note: string,
+  env: Notes,
+  signal: AbortSignal | undefined,
+): Promise<string | AsyncDisposable> {
+  const free = await lockArchive(path)
+  if (free !== null) return free
+  const id = randomUUID()
+  const file = join(path, FOLDER, id)
+  await using cleanUp = new AsyncDisposableStack()
+  for (const suffix of [REQUEST, ANSWER]) cleanUp.defer(() => remove(path, id + suffix).catch(() => {}))
+  await writeRequest(path, id).catch((error: unknown) => Promise.reject(unwritableFile(file, error, EXIT.failed)))
+  env.note(note)
+  let workingAt = performance.now()
+  let hasAdvised = false
+  while ((await stat(file + REQUEST).catch(() => null)) !== null) {
+    const lock = await retryLock(path)
+    if (lock !== null) return lock
+    if (signal?.aborted) throw new CommandError('no point was added: the command was stopped')
+    if (await hasPointInProgress(path)) workingAt = performance.now()
+    const silentMs = performance.now() - workingAt
+    if (silentMs > ADVICE_AFTER_MS && !hasAdvised) {
+      env.note(`still waiting: ${silence(path, `${ADVICE_AFTER_MS / 1000} seconds`)}`)
+      hasAdvised = true
+    }
+    if (silentMs > SILENT_MS_MAX) throw new CommandError(silence(path, `${SILENT_MS_MAX / 60_000} minutes`))
+    await delay(POLL_MS)
+  }
+  return await readFile(file + ANSWER, 'utf8').catch(() => '')
+}
+
+async function hasPointInProgress(path: string): Promise<boolean> {
+  return (await readdir(path).catch(() => [])).some((name) => PARTIAL_POINT.test(name))
+}
+
+function silence(path: string, duration: string): string {
+  return `another "quorate archive" has locked ${quote(path)}, but has begun no point for ${duration}; if it is frozen or older than 0.13.0, restart it with this version, and otherwise see its log`
+}
+
+function writeRequest(path: string, id: string): Promise<void> {
+  return asOwnerOf(path, async (base) => {
+    const file = join(base, FOLDER, id)
+    await mkdir(join(base, FOLDER), { recursive: true })
     await writeFile(file, '{}')
     await rename(file, file + REQUEST)
-  } catch (error) {
-    throw unwritableFile(file, error, EXIT.failed)
-  }
+  })
+}
+
+function remove(path: string, name: string): Promise<void> {
+  return asOwnerOf(path, (base) => rm(join(base, FOLDER, name), { force: true }))
 }
 
 /** The requests in one archive, as the command that holds its lock sees them. */
 export class PointRequests {
+  readonly #path: string
   readonly #folder: string
   /** Those that could not be removed, and must not cause one point after another. */
   readonly #stuck = new Set<string>()
 
   constructor(path: string) {
+    this.#path = path
     this.#folder = join(path, FOLDER)
   }
 
@@ -83,10 +129,11 @@ export class PointRequests {
     if (ids.length === 0) return
     await this.#removeOldAnswers()
     for (const id of ids) {
-      const file = join(this.#folder, id)
       // On a full disk there is no answer, which the other command reports.
-      await writeFile(file + ANSWER, JSON.stringify(answer)).catch(() => {})
-      await rm(file + REQUEST, { force: true }).catch(() => this.#stuck.add(id))
+      await asOwnerOf(this.#path, (base) => writeFile(join(base, FOLDER, id + ANSWER), JSON.stringify(answer))).catch(
+        () => {},
+      )
+      await remove(this.#path, id + REQUEST).catch(() => this.#stuck.add(id))
     }
   }
 
@@ -94,7 +141,7 @@ export class PointRequests {
     for (const name of await this.#list(ANSWER)) {
       const file = join(this.#folder, name)
       const writtenMs = (await stat(file).catch(() => null))?.mtimeMs ?? Infinity
-      if (Date.now() - writtenMs > ANSWER_AGE_MS_MAX) await rm(file, { force: true }).catch(() => {})
+      if (Date.now() - writtenMs > ANSWER_AGE_MS_MAX) await remove(this.#path, name).catch(() => {})
     }
   }
 

@@ -2,10 +2,9 @@
 // first, and the point exists once its backup file has its final name.
 
 import { randomUUID } from 'node:crypto'
-import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { readdir, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { syncFolder } from '../../../server/io/sync-folder.ts'
 import { reasonOf, systemCode } from '../../../server/io/system-error.ts'
 import { dateTimeMsOf } from '../../../support/date-time.ts'
 import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
@@ -15,6 +14,7 @@ import { outlineOfFile } from '../backup-format.ts'
 import { chooses } from '../bucket-patterns.ts'
 import type { BucketEntry } from '../buckets.ts'
 import type { Warn } from '../environment.ts'
+import { OWNER_ADVICE, writeOwnedFile } from './owner.ts'
 
 export interface PointFile {
   readonly name: string
@@ -194,8 +194,7 @@ export class Archive {
     const path = this.pathOf(nameOf(point) + DESCRIPTION)
     const description: Description = { quorateArchive: FORMAT, ...point, cursors: [...cursors] }
     try {
-      await writeFile(path, gzipSync(JSON.stringify(description)), { mode: 0o600, flush: true })
-      await syncFolder(this.path)
+      await writeOwnedFile(this.path, nameOf(point) + DESCRIPTION, gzipSync(JSON.stringify(description)))
     } catch (error) {
       throw unwritableFile(path, error, EXIT.failed)
     }
@@ -235,7 +234,8 @@ export class Archive {
     const subject = this.quoted(name + DESCRIPTION)
     const description = await this.#read(name).catch((error: unknown) => {
       const isMissing = systemCode(error) === 'ENOENT'
-      return `${subject} ${isMissing ? 'is missing' : `cannot be read: ${escapeText(reasonOf(error))}`}`
+      const advice = systemCode(error) === 'EACCES' ? `; ${OWNER_ADVICE}` : ''
+      return `${subject} ${isMissing ? 'is missing' : `cannot be read: ${escapeText(reasonOf(error))}${advice}`}`
     })
     if (typeof description === 'string') return description
     const { quorateArchive, cursors: _cursors, ...point } = description

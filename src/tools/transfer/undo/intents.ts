@@ -3,12 +3,12 @@
 // value, nor the first of several siblings from a client's write.
 
 import { hash } from 'node:crypto'
-import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { readdir, readFile, rm } from 'node:fs/promises'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { syncFolder } from '../../../server/io/sync-folder.ts'
 import { EXIT } from '../../command/exit-status.ts'
 import { unreadableFile, unwritableFile } from '../../command/file-errors.ts'
 import { flagAt, jsonObject, numberAt, parseJson, textAt } from '../../command/json-object.ts'
+import { writeOwnedFile } from '../archive/owner.ts'
 import { type Archive, uniqueTime } from '../archive/points.ts'
 import type { Stretch } from '../archive/stretch.ts'
 import { KeySet } from './key-set.ts'
@@ -52,11 +52,11 @@ export async function writeIntent(
   keys: KeySet,
   isTransaction: boolean,
 ): Promise<Intent> {
-  const path = archive.pathOf(`undo-${uniqueTime()}${suffixOf(stretch)}`)
+  const name = `undo-${uniqueTime()}${suffixOf(stretch)}`
+  const path = archive.pathOf(name)
   const text = JSON.stringify({ quorateUndo: FORMAT, isTransaction, keys: keys.toBase64() })
   try {
-    await writeFile(path, gzipSync(text), { mode: 0o600, flush: true })
-    await syncFolder(archive.path)
+    await writeOwnedFile(archive.path, name, gzipSync(text))
   } catch (error) {
     throw unwritableFile(path, error, EXIT.failed)
   }

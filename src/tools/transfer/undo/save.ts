@@ -5,8 +5,7 @@ import { CommandError } from '../../command/exit-status.ts'
 import { withRoom } from '../archive/room.ts'
 import { uniqueTime } from '../archive/points.ts'
 import { bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
-import type { Environment } from '../environment.ts'
-import { openOutput } from '../output.ts'
+import { openArchiveOutput } from '../output.ts'
 import { replacedLines } from './bucket-undo.ts'
 import type { BucketPlan, UndoRun } from './plan.ts'
 
@@ -14,7 +13,7 @@ import type { BucketPlan, UndoRun } from './plan.ts'
 const UNCHECKED_BYTES = 1024 * 1024
 
 /** Returns the path of the backup. */
-export async function saveReplaced(run: UndoRun, plans: readonly BucketPlan[], env: Environment): Promise<string> {
+export async function saveReplaced(run: UndoRun, plans: readonly BucketPlan[]): Promise<string> {
   const { archive, connection } = run
   const path = archive.pathOf(`before-undo-${uniqueTime()}.backup`)
   const buckets = plans.map(({ target: { bucket, isConfigured } }) => ({
@@ -25,7 +24,7 @@ export async function saveReplaced(run: UndoRun, plans: readonly BucketPlan[], e
   const header = { startedAt: new Date().toISOString(), clusterId: connection.clusterId, buckets, snapshot: false }
   const encode = withRoom(archive.path, compress, UNCHECKED_BYTES)
   try {
-    await using output = await openOutput({ type: 'file', path, [Symbol.asyncDispose]: async () => {} }, '', false, env)
+    await using output = await openArchiveOutput(path)
     await output.write(await encode(headerLine({ ...header, isExcerpt: true })))
     for (const plan of plans) {
       await output.write(await encode(bucketLine(plan.target.bucket.name)))

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { openConnection } from '../../../../src/tools/cli/transfers/transfer-command.ts'
 import { CommandError, EXIT } from '../../../../src/tools/command/exit-status.ts'
+import { lockArchive } from '../../../../src/tools/transfer/archive/archive-lock.ts'
 import { Archiver } from '../../../../src/tools/transfer/archive/archiver.ts'
 import { Archive } from '../../../../src/tools/transfer/archive/points.ts'
 import { type Environment, NO_PROGRESS } from '../../../../src/tools/transfer/environment.ts'
@@ -35,7 +36,7 @@ async function runningArchive({ url, directory }: ArchivedNode, names: readonly 
     connect: () =>
       failure ? Promise.reject(failure) : openConnection({ url, retryFor: 30 }, { env: {} } as never, () => {}),
     warn() {},
-    note: () => first.resolve(),
+    note: (line) => void (line.startsWith('the point') && first.resolve()),
     startProgress: async () => NO_PROGRESS,
   } satisfies Partial<Environment>
   const archiver = await Archiver.open(directory, { keepAllMs: undefined, keepMs: undefined, names }, env as never)
@@ -100,6 +101,27 @@ test.for([
   await expect.poll(() => requestFiles(node.directory)).toEqual([saying(/\.request$/)])
   await silent[Symbol.asyncDispose]()
   expect(await asking).toMatchObject(result)
+  expect(requestFiles(node.directory)).toEqual([])
+})
+
+test('a second archive exits beside a running one, but waits for a command that adds a single point', async () => {
+  const node = await shop()
+  const single = await lockArchive(node.directory)
+  const starting = runningArchive(node)
+  await expect.poll(() => requestFiles(node.directory)).toEqual([saying(/\.request$/)])
+  await single![Symbol.asyncDispose]()
+  await using _archive = await starting
+  expect(await node.cli('archive')).toMatchObject({ status: 1, stderr: saying('another "quorate archive" is adding') })
+})
+
+test('a command ends with advice if the holder of the lock begins no point for ten minutes', async () => {
+  const node = await shop()
+  await using _silent = await lockArchive(node.directory)
+  const asking = node.once()
+  await expect.poll(() => requestFiles(node.directory)).toEqual([saying(/\.request$/)])
+  let nowMs = performance.now()
+  using _clock = vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += 200_000))
+  expect(await asking).toMatchObject({ status: 1, stderr: saying(/still waiting[^]*10 minutes; if it is frozen/) })
   expect(requestFiles(node.directory)).toEqual([])
 })
 
