@@ -51,6 +51,11 @@ export interface Deletion extends Pick<Found, 'etag'> {
   readonly context?: string | undefined
 }
 
+/** Demands that a key still has this ETag, or without one, that it is still absent. */
+export interface Check extends Pick<Found, 'etag'> {
+  readonly key: string
+}
+
 type Reads = Map<string, Found | Failure>
 
 interface StoreOptions {
@@ -155,17 +160,29 @@ export class KeyStore {
   }
 
   /** Writes and deletes in one transaction. Returns null if it has committed. */
-  async transact(puts: readonly Put[], deletions: readonly Deletion[]): Promise<Failure | null> {
+  async transact(
+    puts: readonly Put[],
+    deletions: readonly Deletion[],
+    checks: readonly Check[],
+  ): Promise<Failure | null> {
     const channel = this.#channel()
-    const operations = [...puts.map((put) => this.#operationOf(put)), ...deletions.map((one) => this.#deleteOf(one))]
-    const ops = operations.map((operation) => {
+    const operations = [
+      ...checks.map((one) => this.#checkOf(one)),
+      ...puts.map((put) => this.#operationOf(put)),
+      ...deletions.map((one) => this.#deleteOf(one)),
+    ]
+    const ops = operations.map((operation, at) => {
       const { bucket: _bucket, ...fields } = fieldsOf(operation, channel)
-      return fields
+      return at < checks.length ? { ...fields, op: 'check' } : fields
     })
     const path = `/v1/transactions/${encodeURIComponent(this.#bucket)}`
     const response = await channel.send(packedRequest(channel, path, ops, Infinity, Infinity), Infinity)
     if (response.ok && response.status === 200) return null
     return channel.explain(response.ok ? failureOfResponse(response) : response) as Failure
+  }
+
+  #checkOf({ key, etag }: Check): Operation {
+    return { op: 'get', bucket: this.#bucket, key, ifMatch: etag, ifNoneMatch: etag === undefined ? '*' : undefined }
   }
 
   #deleteOf({ key, etag, context }: Deletion): Operation {

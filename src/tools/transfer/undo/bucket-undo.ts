@@ -54,7 +54,7 @@ async function undoKeys(run: UndoRun, plan: BucketPlan, bucket: Bucket, changes:
   const { report } = run
   const stretchId = idOf(plan.target.stretch)
   const jobs = changes.map((change) => new KeyUndo(change, plan.pastOf(change), bucket, stretchId))
-  await (plan.together === null ? undoEach : undoTogether)(run, bucket, jobs)
+  await (plan.together === null ? undoEach(run, bucket, jobs) : undoTogether(run, plan, bucket, jobs))
   for (const [at, { key, outcome }] of jobs.entries()) {
     const hasChanged = outcome === 'changed' || (outcome === 'back' && bucket.isAtomic)
     if (hasChanged) {

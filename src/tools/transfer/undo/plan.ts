@@ -47,6 +47,8 @@ export class BucketPlan {
   readonly intents: readonly Intent[]
   /** The keys to write. */
   readonly keys: KeySet = new KeySet()
+  /** The keys that have their earlier values already. */
+  readonly idle: KeySet = new KeySet()
   /** The keys that were read. */
   readonly seen: KeySet = new KeySet()
   /** The keys that stay as they are. A transaction that may have written one keeps its record. */
@@ -56,6 +58,7 @@ export class BucketPlan {
   /** All changes to undo, as long as one transaction can hold them. */
   together: Change[] | null
   hasWrites = false
+  hasIdleKeys = false
   hasLaterRecords = false
   /** The number of the stretch's transactions whose records stay. */
   keptRecords = 0
@@ -160,7 +163,7 @@ export class BucketPlan {
       if (state === 'due') this.#due.add(index)
       if (state === 'changed') this.#leaveChanged(change)
       else if (state === 'back' && bucket.isAtomic) this.#noteAtomicKeyBack(change)
-      else if (state !== 'due') this.#run.report.add('unchanged', bucket.name, key)
+      else if (state !== 'due') this.#noteIdle(change)
       else if (exclusion === null) this.#planWrite(change)
       else this.#leave(key, exclusion, exclusion)
     }
@@ -172,17 +175,22 @@ export class BucketPlan {
     if (intents.length === 0) this.#leaveChanged(change)
     else if (intents.every(({ isTransaction }) => isTransaction))
       this.#perhapsUndone.push({ ...change, before: [], after: [] })
-    else this.#run.report.add('unchanged', this.target.bucket.name, change.key)
+    else this.#noteIdle(change)
   }
 
   /** A run's transaction has not committed if one of its keys is still due. */
   #settlePerhapsUndone(): void {
     const committed = this.intents.filter(({ keys }) => keys.isDisjointFrom(this.#due))
     for (const change of this.#perhapsUndone.splice(0)) {
-      if (committed.some(({ keys }) => keys.has(change.index)))
-        this.#run.report.add('unchanged', this.target.bucket.name, change.key)
+      if (committed.some(({ keys }) => keys.has(change.index))) this.#noteIdle(change)
       else this.#leaveChanged(change)
     }
+  }
+
+  #noteIdle({ index, key }: Change): void {
+    this.idle.add(index)
+    this.hasIdleKeys = true
+    this.#run.report.add('unchanged', this.target.bucket.name, key)
   }
 
   #planWrite(change: Change): void {
@@ -216,12 +224,12 @@ export async function* storedValuesOf(
   connection: ClusterConnection,
   { name, readLevels }: Bucket,
   changes: readonly Change[],
-): AsyncGenerator<readonly [Change, readonly Value[]], void> {
+): AsyncGenerator<readonly [Change, readonly Value[], etag: string | undefined], void> {
   const byKey = new Map(changes.map((change) => [change.key, change]))
   for await (const group of readResults(connection, [...byKey.keys()], { bucket: name, levels: readLevels })) {
     for (const [key, read] of group) {
       if (!read.ok) throw new CommandError(`cannot read ${quote(key)} in ${quote(name)}: ${escapeText(read.message)}`)
-      yield [byKey.get(key) as Change, read.values]
+      yield [byKey.get(key) as Change, read.values, read.etag]
     }
   }
 }

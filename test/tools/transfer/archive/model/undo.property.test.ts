@@ -72,6 +72,22 @@ test('undo puts back the other siblings if the first expires after its write', a
   expect(await play('siblings', steps)).toMatch(/status 0 .*"restored":1/)
 })
 
+test.for([
+  { cause: 'its values have expired', before: 'answer' },
+  { cause: 'its values have expired', before: { kind: 'write', count: 1 } },
+  { cause: 'an earlier undo has put it back', before: { kind: 'write', count: 1 } },
+] as const)('a write to an atomic key that needs none stops the undo: %j', async ({ cause, before }) => {
+  const expires = cause.includes('expired')
+  const both = (value: number): Step[] => [
+    write('put', value, expires ? HOUR_MS : null),
+    { type: 'put', bucket: 'b', key: 'other', value, livesMs: null },
+    POINT,
+  ]
+  const between: Step = expires ? { type: 'wait', ms: 2 * HOUR_MS } : { ...UNDO, keysFrom: ['k'], skipChanged: true }
+  const steps = [...both(1), ...both(2), between, { ...UNDO, meanwhile: { before, steps: [write('put', 3)] } }]
+  await play('atomic', steps)
+})
+
 test('an empty list is not refused for an atomic key that has changed again', async () => {
   const steps = [write('put', 1), POINT, write('put', 2), POINT, write('put', 3), { ...UNDO, keysFrom: [] }]
   expect(await play('atomic', steps)).toMatch(/status 0 .*"unlisted":1/)
