@@ -11,6 +11,7 @@
 import { randomUUID } from 'node:crypto'
 import { lstat, mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import type * as NodeSqlite from 'node:sqlite'
 import { pathToFileURL } from 'node:url'
 import { DirectoryInUse, lockExisting, lockNumbers } from '../../../server/io/directory-lock.ts'
 import { asOwnerOf } from '../../../server/io/effective-user.ts'
@@ -20,7 +21,7 @@ import { UsageError } from '../../command/exit-status.ts'
 import { escapeText, quote } from '../../command/text.ts'
 import { handOverFiles, OWNER_ADVICE } from './owner.ts'
 
-type Sqlite = typeof import('node:sqlite')
+type Sqlite = typeof NodeSqlite
 
 const LOCK = '.lock'
 const SQLITE_BUSY = 5
@@ -57,7 +58,7 @@ async function takeLock(path: string): Promise<AsyncDisposable | null> {
     if (lockNumbers(await readdir(path)).length === 0) return held.move()
   } else refuseLockFile(names)
   try {
-    held.adopt(await asOwnerOf(path, (base) => lockExisting(base, {})), (lock) => lock.release())
+    held.adopt(await asOwnerOf(path, () => lockExisting(path, {})), (lock) => lock.release())
   } catch (error) {
     if (error instanceof DirectoryInUse) return null
     throw error

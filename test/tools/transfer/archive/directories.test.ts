@@ -16,7 +16,7 @@ import { scratchDirectory } from '../../cli/started-node.ts'
 import { archivedNode, around } from './archived-node.ts'
 
 const NOBODY = 65_534
-const rootTest = test.skipIf(process.getuid?.() !== 0)
+const IS_ROOT = process.getuid?.() === 0
 
 function useMocks(): void {
   syncBuiltinESMExports()
@@ -95,7 +95,7 @@ test('a file system without locks is not taken for another archive', async () =>
   expect(readdirSync(directory)).toEqual(['.lock'])
 })
 
-rootTest('root creates every file as the owner of the directory (skipped without root)', async () => {
+test.skipIf(!IS_ROOT)('root creates every file as the owner of the directory (skipped without root)', async () => {
   const node = await archivedNode()
   const directory = directoryOfNobody(node.directory)
   await undoDeploy(node)
@@ -112,22 +112,25 @@ rootTest('root creates every file as the owner of the directory (skipped without
   expect(await Promise.all(users)).toEqual([NOBODY, 0])
 })
 
-rootTest('the owner is refused a lock file of root until root runs again (skipped without root)', async () => {
-  const parent = scratchDirectory()
-  chmodSync(parent, 0o755)
-  const directory = directoryOfNobody(join(parent, 'archive'))
-  for (const name of ['.lock', '000000001-20270108T203000Z.backup', 'notes']) writeFileSync(join(directory, name), '')
-  using _user = vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(NOBODY)
-  process.seteuid?.(NOBODY)
-  const refusal = await lockArchive(directory).catch((error: unknown) => error)
-  process.seteuid?.(0)
-  expect(refusal).toMatchObject({ message: saying('once as root') })
-  vi.restoreAllMocks()
-  await using _lock = await lockArchive(directory)
-  expect(filesOfRoot(directory)).toEqual(['notes'])
-})
+test.skipIf(!IS_ROOT)(
+  'the owner is refused a lock file of root until root runs again (skipped without root)',
+  async () => {
+    const parent = scratchDirectory()
+    chmodSync(parent, 0o755)
+    const directory = directoryOfNobody(join(parent, 'archive'))
+    for (const name of ['.lock', '000000001-20270108T203000Z.backup', 'notes']) writeFileSync(join(directory, name), '')
+    using _user = vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(NOBODY)
+    process.seteuid?.(NOBODY)
+    const refusal = await lockArchive(directory).catch((error: unknown) => error)
+    process.seteuid?.(0)
+    expect(refusal).toMatchObject({ message: saying('once as root') })
+    vi.restoreAllMocks()
+    await using _lock = await lockArchive(directory)
+    expect(filesOfRoot(directory)).toEqual(['notes'])
+  },
+)
 
-rootTest('root follows no link out of the archive (skipped without root)', async () => {
+test.skipIf(!IS_ROOT)('root follows no link out of the archive (skipped without root)', async () => {
   const [directory, elsewhere] = [directoryOfNobody(), scratchDirectory()]
   writeFileSync(join(elsewhere, 'file'), '')
   linkSync(join(elsewhere, 'file'), join(directory, '000000001-20270108T203000Z.backup'))

@@ -36,7 +36,9 @@ async function runningArchive({ url, directory }: ArchivedNode, names: readonly 
     connect: () =>
       failure ? Promise.reject(failure) : openConnection({ url, retryFor: 30 }, { env: {} } as never, () => {}),
     warn() {},
-    note: (line) => void (line.startsWith('the point') && first.resolve()),
+    note(line) {
+      if (line.startsWith('the point')) first.resolve()
+    },
     startProgress: async () => NO_PROGRESS,
   } satisfies Partial<Environment>
   const archiver = await Archiver.open(directory, { keepAllMs: undefined, keepMs: undefined, names }, env as never)
