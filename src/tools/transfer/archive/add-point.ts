@@ -17,7 +17,7 @@ import { afterListings } from './feed-changes.ts'
 import { PointLayout, usesFeed } from './point-layout.ts'
 import { type Archive, type BucketChanges, type BucketSize, nameOf, type Point, type Retention } from './points.ts'
 import { withRoom } from './room.ts'
-import { archivedMsAfter, beforeLossesAfter } from './retention.ts'
+import { agesAfter } from './retention.ts'
 import { FULL, type Placement, placementAfter, placementOfRepeat } from './schedule.ts'
 
 export interface PointJob {
@@ -101,6 +101,7 @@ async function writePoint(
   const top = await openChain(archive, [{ ...own, name: `${name}.partial` }], cleanUp)
   const sizes = base.length === 0 ? await sizesIn(top) : []
   const buckets = [...parts.buckets.values()]
+  const daily = base.length === 0 ? { sizes, undoFiles: await archive.undoFiles() } : null
   const point: Point = {
     clusterId: connection.clusterId,
     names,
@@ -108,13 +109,12 @@ async function writePoint(
     retention,
     startedAt,
     endedAt,
-    archivedMs: archivedMsAfter(previous, startedAt),
     files: [own, ...base],
     changes: await countChanges(earlier, [...top, ...shared], parts.followed),
     repeats: parts.repeats,
     isComplete: mayLackKeys !== true && lost === undefined,
     sizes,
-    beforeLosses: base.length === 0 ? beforeLossesAfter(archive.points, sizes, retention) : [],
+    ...agesAfter(archive.points, startedAt, retention, daily),
   }
   // A feed would not bring the keys that an incomplete point lacks.
   await output.finish(() => archive.writeDescription(point, point.isComplete ? cursors : new Map()))

@@ -10,11 +10,9 @@ import { type AddedPoint, addPoint, unmatchedNames } from './add-point.ts'
 import { rowOf } from './history.ts'
 import { lockUnlessRunning, type PointAnswer, POLL_MS, pointOrLock, PointRequests } from './point-requests.ts'
 import { Archive, covers, nameOf, type Point, type Retention } from './points.ts'
-import { expiredAmong } from './retention.ts'
+import { dropExpired, type RetentionFlags, retentionOf } from './retention.ts'
 
-export interface ArchiveOptions {
-  readonly keepAllMs: number | undefined
-  readonly keepMs: number | undefined
+export interface ArchiveOptions extends RetentionFlags {
   readonly names: readonly string[]
   /** Whether the points that are past their time stay. */
   readonly keepsExpired?: boolean
@@ -28,7 +26,6 @@ export interface Pace {
 
 /** A point starts no sooner after the one before than this many times that one's duration. */
 const PACE = 10
-const DAY_MS = 86_400_000
 const PAUSE_MS_MIN = 100
 const NAMES_SHOWN_MAX = 10
 
@@ -76,9 +73,9 @@ async function checkedAnswer(
 /** Gets a new point of the archive's buckets, from the running archive or by itself. It drops no old point. */
 export async function getPoint(earlier: Archive, env: Environment): Promise<{ archive: Archive; point: Point }> {
   const { path, points } = earlier
-  const { names, retention } = points.at(-1) as Point
+  const { names } = points.at(-1) as Point
   const lock = await pointOrLock(path, env)
-  const options = { ...retention, names, keepsExpired: true }
+  const options = { keepAllMs: undefined, keepMs: undefined, names, keepsExpired: true }
   const name = typeof lock === 'string' ? lock : nameOf((await Archiver.addOne(path, lock, options, env)).point)
   const archive = await Archive.open(path)
   return { archive, point: pointNamed(archive, name) }
@@ -140,12 +137,7 @@ export class Archiver implements AsyncDisposable {
     this.#archive = archive
     this.#lock = lock
     this.#options = options
-    // A run without these options, as by hand, must not delete what the regular one keeps.
-    const earlier = archive.points.at(-1)?.retention
-    this.#retention = {
-      keepAllMs: options.keepAllMs ?? Math.max(2 * DAY_MS, earlier?.keepAllMs ?? 0),
-      keepMs: options.keepMs ?? Math.max(14 * DAY_MS, earlier?.keepMs ?? 0),
-    }
+    this.#retention = retentionOf(options, archive.points.at(-1)?.retention)
     this.#env = env
   }
 
@@ -189,10 +181,10 @@ export class Archiver implements AsyncDisposable {
   async #add(env: Environment, signal: AbortSignal): Promise<AddedPoint> {
     const archive = this.#archive
     const { names } = this.#options
-    await this.#cleanUp()
     await using connection = await env.connect()
     connection.hasLowPriority = true
     requireSameCluster(archive, connection.clusterId)
+    await this.#cleanUp()
     const abort = (): void => connection.abort()
     signal.addEventListener('abort', abort)
     try {
@@ -211,8 +203,7 @@ export class Archiver implements AsyncDisposable {
 
   async #cleanUp(): Promise<void> {
     await this.#archive.removeUnfinished()
-    if (this.#options.keepsExpired) return
-    for (const point of expiredAmong(this.#archive.points, this.#retention)) await this.#archive.remove(point)
+    if (!this.#options.keepsExpired) await dropExpired(this.#archive, this.#retention, this.#env.note)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

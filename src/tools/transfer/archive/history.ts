@@ -61,7 +61,7 @@ export function rowOf(point: Point, bucket?: string): PointRow {
   return { startedAt, endedAt, changed, deleted, file: nameOf(point), isDaily: isDaily(point), repeats, isComplete }
 }
 
-/** Reads each file once. It leaves out the points that need a damaged file, and warns of that file. */
+/** Reads each file once. It leaves out the points that were dropped or need a damaged file, and warns of that file. */
 export async function statesOf(
   archive: Archive,
   points: readonly Point[],
@@ -72,10 +72,7 @@ export async function statesOf(
   const lookUp = async (file: PointFile): Promise<Found> => {
     await using cleanUp = new AsyncDisposableStack()
     const chain = await openChain(archive, [file], cleanUp).catch(asResult(BrokenChain))
-    if (chain instanceof BrokenChain) {
-      warn(chain.message)
-      return chain
-    }
+    if (chain instanceof BrokenChain) return chain
     if (!chain.every((layer) => holdsBucket(layer, bucket))) return null
     for await (const { line } of cleanUp.use(new ChainReader(chain)).entriesOf(bucket))
       if (keyOf(line) === key) return isRecord(line) ? line.toString() : null
@@ -90,8 +87,13 @@ export async function statesOf(
     return null
   }
   const states: KeyState[] = []
-  for (const point of points) {
+  const reported = new Set<BrokenChain>()
+  for (const point of points.slice()) {
     const line = await lineIn(point)
+    if (line instanceof BrokenChain && !reported.has(line) && !(await archive.forgetIfDropped(point))) {
+      reported.add(line)
+      warn(line.message)
+    }
     if (line instanceof BrokenChain || line === states.at(-1)?.line) continue
     states.push({ startedAt: point.startedAt, endedAt: point.endedAt, line })
   }

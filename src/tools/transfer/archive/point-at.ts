@@ -31,7 +31,8 @@ const UNITS = [
 ] as const
 
 /** Opens the last point that ended by `--at`, and names it. `cleanUp` closes its files. */
-export async function openPoint({ file, options, env }: Request, cleanUp: AsyncDisposableStack): Promise<OpenPoint> {
+export async function openPoint(request: Request, cleanUp: AsyncDisposableStack): Promise<OpenPoint> {
+  const { file, options, env } = request
   const archive = await Archive.read(file, env.warn)
   const { at = Infinity, bucket = [] } = options
   const covering = archive.points.filter((one) => bucket.every((name) => covers(one, name)))
@@ -53,6 +54,7 @@ export async function openPoint({ file, options, env }: Request, cleanUp: AsyncD
     return { point, points: archive.points, backup }
   } catch (error) {
     if (!(error instanceof BrokenChain)) throw error
+    if (await archive.forgetIfDropped(point)) return await openPoint(request, cleanUp)
     const earlier = before.findLast(({ files }) => files.every(({ name }) => name !== error.file))
     const advice = earlier ? `; --at ${earlier.endedAt} chooses the last point that does not need it` : ''
     throw new CommandError(`${error.message}${effectOfRefusal(options)}${advice}`)

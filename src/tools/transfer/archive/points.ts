@@ -2,7 +2,7 @@
 // first, and the point exists once its backup file has its final name.
 
 import { randomUUID } from 'node:crypto'
-import { readdir, readFile, rename, rm } from 'node:fs/promises'
+import { access, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { reasonOf, systemCode } from '../../../server/io/system-error.ts'
@@ -15,6 +15,7 @@ import { chooses } from '../bucket-patterns.ts'
 import type { BucketEntry } from '../buckets.ts'
 import type { Warn } from '../environment.ts'
 import { OWNER_ADVICE, writeOwnedFile } from './owner.ts'
+import type { ClockReading } from './archive-clock.ts'
 
 export interface PointFile {
   readonly name: string
@@ -47,17 +48,21 @@ export interface BeforeLoss extends BucketSize {
   readonly archivedMs: number
 }
 
-export interface Point {
+/** A file that `undo` has left. It had the age `ageMs` at `archivedMs`. */
+export interface UndoFile {
+  readonly name: string
+  readonly archivedMs: number
+  readonly ageMs: number
+}
+
+export interface Point extends ClockReading {
   readonly clusterId: string
   /** The names and patterns of `--bucket`. Without any, the point covers all buckets. */
   readonly names: readonly string[]
   /** Absent in a point of 0.12.0, where a `*` in `names` stands for itself. */
   readonly hasPatterns?: boolean
   readonly retention: Retention
-  readonly startedAt: string
   readonly endedAt: string
-  /** The archived time since the first point. The ages of points are measured on this clock. */
-  readonly archivedMs: number
   /** The point's own file, and then each file's base, down to a full backup. */
   readonly files: readonly [PointFile, ...PointFile[]]
   /** The buckets that differ from the point before. */
@@ -70,6 +75,8 @@ export interface Point {
   readonly sizes: readonly BucketSize[]
   /** Only a daily point has these. Those of the newest one apply. */
   readonly beforeLosses: readonly BeforeLoss[]
+  /** Only a daily point has these, and none of 0.12.0. Those of the newest one apply. */
+  readonly undoFiles?: readonly UndoFile[]
 }
 
 export type Reading = Pick<Point, 'startedAt' | 'endedAt'>
@@ -85,6 +92,7 @@ interface Description extends Point {
 const FORMAT = 1
 const NUMBER_DIGITS = 9
 const POINT_FILE = /^\d{9}-\d{8}T\d{6}Z\.(?:backup|diff)/
+const UNDO_FILE = /^(?:before-undo-\d{8}T\d{6}Z-[\da-f]{8}\.backup(?:\.partial)?|undo-\d{8}T\d{6}Z-[\da-f-]+\.intent)$/
 const DESCRIPTION = '.point'
 const PARTIAL = '.partial'
 const NEAR_MS = 60_000
@@ -136,20 +144,23 @@ export class Archive {
   static async open(path: string): Promise<Archive> {
     const archive = new Archive(path)
     const names = new Set(await archive.#list())
-    const flaws = new Map<string, string>()
+    // A running archive adds and drops points meanwhile, and a listing can miss both names of a file that is renamed.
+    // So whatever looks like a flaw is checked again, file by file.
     for (const name of new Set([...names].map(pointNameOf))) {
       archive.#lastNumber = Number.parseInt(name)
       if (isUnfinished(name, names)) continue
       const point = await archive.#describe(name)
-      if (typeof point === 'string') flaws.set(name, point)
-      else archive.points.push(point)
+      if (typeof point !== 'string') archive.points.push(point)
+      else if (!(await archive.#isDropped(name))) archive.flaws.push(point)
     }
-    for (const { name } of archive.points.flatMap(({ files }) => files))
-      if (!names.has(name)) flaws.set(name, `${archive.quoted(name)} is missing`)
-    // A running archive may have added or dropped a point meanwhile, which is no flaw.
-    const now = flaws.size === 0 ? names : new Set(await archive.#list())
-    for (const [name, flaw] of flaws)
-      if ([name, name + DESCRIPTION].every((file) => now.has(file) === names.has(file))) archive.flaws.push(flaw)
+    const missing = new Set<string>()
+    for (const point of archive.points.toReversed())
+      for (const { name } of point.files) {
+        if (names.has(name) || (await archive.#has(name))) continue
+        if (await archive.forgetIfDropped(point)) break
+        missing.add(name)
+      }
+    for (const name of [...missing].sort()) archive.flaws.push(`${archive.quoted(name)} is missing`)
     return archive
   }
 
@@ -209,6 +220,35 @@ export class Archive {
     this.points.splice(this.points.indexOf(point), 1)
   }
 
+  /** For a reader that cannot open a point. If a running archive has dropped that, it leaves `points` too. */
+  async forgetIfDropped(point: Point): Promise<boolean> {
+    if (!(await this.#isDropped(nameOf(point)))) return false
+    if (this.points.includes(point)) this.points.splice(this.points.indexOf(point), 1)
+    return true
+  }
+
+  /** Looks at the files in the order in which `remove` takes them, so no step of that looks like damage. */
+  async #isDropped(name: string): Promise<boolean> {
+    if (await this.#has(name)) return false
+    return (await this.#has(name + PARTIAL)) || !(await this.#has(name + DESCRIPTION))
+  }
+
+  async #has(name: string): Promise<boolean> {
+    return await access(this.pathOf(name)).then(
+      () => true,
+      (error: unknown) => systemCode(error) !== 'ENOENT',
+    )
+  }
+
+  /** The names of the backups and intents that `undo` has left. */
+  async undoFiles(): Promise<string[]> {
+    return await this.#list(UNDO_FILE)
+  }
+
+  async removeUndoFile(name: string): Promise<void> {
+    await this.#delete(name)
+  }
+
   /** Removes the files of points that were never finished. The caller must hold the archive's lock. */
   async removeUnfinished(): Promise<void> {
     const names = new Set(await this.#list())
@@ -224,9 +264,9 @@ export class Archive {
     })
   }
 
-  async #list(): Promise<string[]> {
+  async #list(pattern: RegExp = POINT_FILE): Promise<string[]> {
     const names = await readdir(this.path).catch((error: unknown) => Promise.reject(unreadableFile(this.path, error)))
-    return names.filter((name) => POINT_FILE.test(name)).sort()
+    return names.filter((name) => pattern.test(name)).sort()
   }
 
   /** Returns a message instead if the description is missing or damaged. */

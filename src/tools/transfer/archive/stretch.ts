@@ -2,11 +2,11 @@
 // same ones. Each bucket has its own, because a point may leave a bucket out, or repeat it.
 
 import { shellWord } from '../../../support/shell-word.ts'
-import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
+import { asResult, CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
 import { bucketsToWrite, isPattern } from '../bucket-patterns.ts'
 import type { BucketEntry } from '../buckets.ts'
-import { type Chain, ChainReader, isRecord, openChain } from './chain.ts'
+import { BrokenChain, type Chain, ChainReader, isRecord, openChain } from './chain.ts'
 import { type Archive, covers, lastEndedBy, nameOf, type Point } from './points.ts'
 
 export interface StretchChoice {
@@ -39,6 +39,9 @@ export class NoLaterPoint extends CommandError {}
 /** How much wider than the requested stretch the one between its points may be. */
 const WIDER_MS_MAX = 2 * 60_000
 
+/** A running archive has dropped a point that was chosen. */
+class DroppedPoint extends Error {}
+
 /** Returns the stretch of each chosen bucket. `cleanUp` closes their files. */
 export async function findStretches(
   archive: Archive,
@@ -46,9 +49,23 @@ export async function findStretches(
   cleanUp: AsyncDisposableStack,
 ): Promise<Stretch[]> {
   if (choice.from > choice.to) throw new UsageError('--from is later than --to')
+  // Each further round has one point less to choose from.
+  for (;;) {
+    const found = await openStretches(archive, choice, cleanUp).catch(asResult(DroppedPoint))
+    if (!(found instanceof DroppedPoint)) return found
+  }
+}
+
+async function openStretches(
+  archive: Archive,
+  choice: StretchChoice,
+  cleanUp: AsyncDisposableStack,
+): Promise<Stretch[]> {
   const chains = new Map<string, Promise<Chain>>()
   const open = async (point: Point, bucket: string): Promise<StretchEnd> => {
-    const chain = await chains.getOrInsertComputed(nameOf(point), () => openChain(archive, point.files, cleanUp))
+    const opening = chains.getOrInsertComputed(nameOf(point), () => openChain(archive, point.files, cleanUp))
+    const chain = await opening.catch(asResult(BrokenChain))
+    if (chain instanceof BrokenChain) throw (await archive.forgetIfDropped(point)) ? new DroppedPoint() : chain
     return { point, chain, entry: await entryIn(chain, bucket) }
   }
   const stretches = new Map<string, Stretch>()
@@ -83,7 +100,11 @@ async function bucketsNear(archive: Archive, choice: StretchChoice): Promise<str
     for (const point of [lastEndedBy(series, choice.from), firstBegunBy(series, choice.to)])
       if (point !== undefined) nearest.add(point)
   const names = new Set<string>()
-  for (const point of nearest) for (const { name } of await archive.bucketsOf(point)) names.add(name)
+  for (const point of nearest) {
+    const buckets = await archive.bucketsOf(point)
+    if (buckets.length === 0 && (await archive.forgetIfDropped(point))) throw new DroppedPoint()
+    for (const { name } of buckets) names.add(name)
+  }
   return [...names].sort()
 }
 

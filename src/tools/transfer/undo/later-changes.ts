@@ -70,7 +70,8 @@ export class LaterChanges {
     const chain = await openChain(archive, needsBase ? point.files : [own], cleanUp).catch(asResult(BrokenChain))
     if (chain instanceof BrokenChain) {
       this.#examined.delete(name)
-      this.#warn(`${chain.message}; a change that only this point has cannot be seen`)
+      if (!(await archive.forgetIfDropped(point)))
+        this.#warn(`${chain.message}; a change that only this point has cannot be seen`)
       return null
     }
     const isWhole = needsBase || !chain.every((layer) => holdsBucket(layer, bucket))

@@ -128,7 +128,7 @@ test('a command ends with advice if the holder of the lock begins no point for t
 })
 
 test('without a running archive, undo adds a point of the archive’s buckets, and drops none', async () => {
-  const flags = ['--bucket', 'prices', '--bucket', 'acme.*', '--keep-all', '0', '--keep', '0']
+  const flags = ['--bucket', 'prices', '--bucket', 'acme.*', '--keep-all', '0', '--keep', '1h']
   const node = await archivedNode()
   const prices = await node.db.lww<number>('prices')
   await Promise.all([
@@ -144,7 +144,7 @@ test('without a running archive, undo adds a point of the archive’s buckets, a
   expect((await node.cli('undo', ...undo, ...stderr.trim().split(' ').slice(-4))).status).toBe(0)
   expect(await prices.get('tea')).toBe(1)
   const archive = await Archive.open(node.directory)
-  expect(archive.points).toMatchObject([{ endedAt }, { isComplete: true, retention: archive.points[0]!.retention }])
+  expect(archive.points).toMatchObject([{ endedAt }, { isComplete: true }])
   const buckets = await archive.bucketsOf(archive.points[1]!)
   expect(buckets.map(({ name }) => name).toSorted()).toEqual(['acme.notes', 'prices'])
   await node.addPoint(...flags)

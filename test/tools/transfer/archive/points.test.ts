@@ -230,13 +230,12 @@ test('the last daily point before a bucket was emptied outstays --keep', async (
   const { db, directory, addPoint } = await archivedNode()
   const prices = await db.lww<number>('prices')
   const sizesOn = async (day: number) => {
-    await withClockAhead(day * DAY_MS, () => addPoint('--keep', '90m', '--keep-all', '0'))
+    await withClockAhead(day * DAY_MS, () => addPoint('--keep', '40h', '--keep-all', '0'))
     return (await Archive.open(directory)).points.map(({ sizes }) => sizes[0]?.keys)
   }
   await prices.setMany({ tea: 1, coffee: 2 })
   await sizesOn(0)
   await prices.deleteMany(['tea', 'coffee'])
-  // Each day counts as an hour.
   expect([await sizesOn(1), await sizesOn(2), await sizesOn(3), await sizesOn(4)]).toEqual([
     [2, 0],
     [2, 0, 0],

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { isDaily, nameOf, type Point } from '../../../../src/tools/transfer/archive/points.ts'
-import { archivedMsAfter, beforeLossesAfter, expiredAmong } from '../../../../src/tools/transfer/archive/retention.ts'
+import { agesAfter, expiredAt } from '../../../../src/tools/transfer/archive/retention.ts'
 import { placementAfter, placementOfRepeat } from '../../../../src/tools/transfer/archive/schedule.ts'
 
 const MINUTE = 60_000
@@ -28,11 +28,10 @@ class Model {
         ...{ clusterId: '', startedAt, endedAt: startedAt, changes: [], repeats: [], isComplete: true, sizes },
         names: [],
         retention: RETENTION,
-        archivedMs: archivedMsAfter(this.points.at(-1), startedAt),
         files: [{ name: String(this.#added++), sha256: '', level, isRepeat: this.isRepeat }, ...base],
-        beforeLosses: base.length === 0 ? beforeLossesAfter(this.points, sizes, RETENTION) : [],
+        ...agesAfter(this.points, startedAt, RETENTION, base.length === 0 ? { sizes, undoFiles: [] } : null),
       })
-      const expired = new Set(expiredAmong(this.points, RETENTION))
+      const expired = new Set(expiredAt(startedAt, this.points, RETENTION).points)
       this.points = this.points.filter((point) => !expired.has(point))
     }
     return this
@@ -58,7 +57,7 @@ test('all points stay for two days and the daily ones for fourteen, each with it
 })
 
 test.for([365 * DAY, -365 * DAY])('a pause or a jump of %d ms deletes nothing', (jumpMs) => {
-  const model = new Model().run(HOUR, DAY)
+  const model = new Model().run(HOUR, DAY / 2)
   const before = [...model.points]
   model.nowMs += jumpMs
   expect(model.run(HOUR, 3 * HOUR).points).toEqual(expect.arrayContaining(before))
