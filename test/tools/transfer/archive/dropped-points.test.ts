@@ -59,7 +59,7 @@ test('a point that is dropped with its base while the archive is opened shows no
   const { readFile } = fs
   restoreOnFinish(
     vi.spyOn(fs, 'readFile').mockImplementation((path, ...rest) => {
-      if (String(path).endsWith(`${files[3]}.point`)) drop(2, 1)
+      if ((path as string).endsWith(`${files[3]}.point`)) drop(2, 1)
       return readFile(path, ...rest)
     }),
   )
