@@ -8,7 +8,8 @@ import { escapeText } from '../../command/text.ts'
 import { BackupFile, bucketLine, headerLine, type OnProgress } from '../backup-format.ts'
 import { type BucketEntry, isCache } from '../buckets.ts'
 import { type Base, BaseReader } from '../differential/base.ts'
-import { isGone, keyOf, type KeyPosition, positionOf, precedes } from '../differential/lines.ts'
+import { isGone, type KeyPosition } from '../differential/lines.ts'
+import { BatchCursor, type LineCursor, mergeLines } from '../differential/merge-lines.ts'
 import type { Archive, PointFile } from './points.ts'
 
 export interface Layer extends Base {
@@ -22,12 +23,6 @@ export interface Entry {
   readonly position: KeyPosition
   /** A record, or the line of a gone key. */
   readonly line: Buffer
-}
-
-/** The next entry of a layer. The newest layer has the depth 0. */
-interface Head extends Entry {
-  readonly reader: BaseReader
-  readonly depth: number
 }
 
 /** The lines of a key that differs between two chains. One is missing if its chain has no line for the key. */
@@ -92,19 +87,15 @@ async function* textOf(chain: Chain, onProgress: OnProgress): AsyncGenerator<Buf
   yield Buffer.from(headerLine(header))
   for (const { name } of header.buckets) {
     yield Buffer.from(bucketLine(name))
-    yield* chunksOf(reader.entriesOf(name), isRecord)
+    for await (const lines of reader.linesOf(name)) yield Buffer.concat(lines.filter(isRecord))
   }
 }
 
-/** Joins the wanted lines into chunks that are worth a write. */
-export async function* chunksOf(
-  entries: AsyncIterable<Entry>,
-  isWanted: (line: Buffer) => boolean = () => true,
-): AsyncGenerator<Buffer, void> {
+/** Joins the lines into chunks that are worth a write. */
+export async function* chunksOf(entries: AsyncIterable<Entry>): AsyncGenerator<Buffer, void> {
   const chunk: Buffer[] = []
   let chunkBytes = 0
   for await (const { line } of entries) {
-    if (!isWanted(line)) continue
     chunk.push(line)
     chunkBytes += line.length
     if (chunkBytes < CHUNK_BYTES) continue
@@ -114,15 +105,14 @@ export async function* chunksOf(
   if (chunk.length > 0) yield Buffer.concat(chunk)
 }
 
-/** Merges two series that are in the order of a listing. Of a key that both have, it yields the newer entry. */
-export async function* overlay(newer: readonly Entry[], older: AsyncIterable<Entry>): AsyncGenerator<Entry, void> {
-  const rest = newer.values()
-  let next = rest.next().value
-  for await (const entry of older) {
-    for (; next && precedes(next.position, entry.position); next = rest.next().value) yield next
-    if (next?.position.key !== entry.position.key) yield entry
-  }
-  if (next) yield* [next, ...rest]
+/** Yields the newest entry of each key, where the entries in `newer` lie above the layers of `older`. */
+export async function* overlay(
+  newer: readonly Entry[],
+  older: ChainReader,
+  bucket: string,
+): AsyncGenerator<Entry, void> {
+  const cursors = [BatchCursor.of(newer.map(({ line }) => line)), ...(await older.cursorsAt(bucket))]
+  for await (const rows of mergeLines(bucket, cursors)) for (const row of rows) yield row
 }
 
 /** Reads one bucket at a time. That is fastest in the order of the files. */
@@ -137,31 +127,25 @@ export class ChainReader implements AsyncDisposable {
     }))
   }
 
-  /** Yields the newest line of each key, in the order of a listing. */
-  async *entriesOf(bucket: string): AsyncGenerator<Entry, void> {
-    // In the order of their keys, and for the same key the newest first.
-    const heads: Head[] = []
-    const insert = (reader: BaseReader, depth: number, line: Buffer | null): void => {
-      if (line === null) return
-      const position = positionOf(bucket, keyOf(line))
-      const at = heads.findIndex((other) =>
-        other.position.key === position.key ? depth < other.depth : precedes(position, other.position),
-      )
-      heads.splice(at < 0 ? heads.length : at, 0, { position, line, reader, depth })
-    }
-    for (const [depth, { layer, reader }] of this.#layers.entries()) {
+  /** Returns a cursor at the start of the bucket for each layer whose keys show, the newest first. */
+  async cursorsAt(bucket: string): Promise<LineCursor[]> {
+    const cursors: LineCursor[] = []
+    for (const { layer, reader } of this.#layers) {
       if (!holdsBucket(layer, bucket)) break
       await reader.seek(bucket)
-      insert(reader, depth, await reader.fill())
+      cursors.push(reader)
     }
-    let lastKey: string | null = null
-    for (let head = heads.shift(); head !== undefined; head = heads.shift()) {
-      const { position, reader, depth } = head
-      if (position.key !== lastKey) yield head
-      lastKey = position.key
-      reader.advance()
-      insert(reader, depth, reader.line ?? (await reader.fill()))
-    }
+    return cursors
+  }
+
+  /** Yields the newest line of each key, in batches and in the order of a listing. */
+  async *linesOf(bucket: string): AsyncGenerator<Buffer[], void> {
+    for await (const rows of mergeLines(bucket, await this.cursorsAt(bucket))) yield rows.map(({ line }) => line)
+  }
+
+  /** Yields the same lines as `linesOf`, one at a time. */
+  entriesOf(bucket: string): AsyncGenerator<Entry, void> {
+    return overlay([], this, bucket)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -175,22 +159,16 @@ export async function* changesBetween(
   later: ChainReader,
   bucket: string,
 ): AsyncGenerator<ChangedLines, void> {
-  const befores = earlier.entriesOf(bucket)
-  const afters = later.entriesOf(bucket)
-  let before = (await befores.next()).value
-  let after = (await afters.next()).value
-  for (;;) {
-    const first = before && !(after && precedes(after.position, before.position)) ? before : after
-    if (!first) return
-    const { key } = first.position
-    const lines = {
-      before: before && before.position.key === key ? before.line : undefined,
-      after: after && after.position.key === key ? after.line : undefined,
+  // One merge takes the layers of both chains, so that a line that both have is hashed at most once.
+  const befores = await earlier.cursorsAt(bucket)
+  const afters = await later.cursorsAt(bucket)
+  for await (const rows of mergeLines(bucket, [...befores, ...afters]))
+    for (const row of rows) {
+      const before = row.lines.find((line, at) => line !== undefined && at < befores.length)
+      const after = row.lines.find((line, at) => line !== undefined && at >= befores.length)
+      if (before !== undefined && after?.equals(before)) continue
+      yield { key: row.position.key, position: row.position, before, after }
     }
-    if (lines.before) before = (await befores.next()).value
-    if (lines.after) after = (await afters.next()).value
-    if (!(lines.before && lines.after?.equals(lines.before))) yield { key, position: first.position, ...lines }
-  }
 }
 
 export function isRecord(line: Buffer | undefined): line is Buffer {

@@ -99,7 +99,7 @@ export class PointLayout implements AsyncDisposable {
     this.cursors.set(name, changes.cursor)
     if (changes.entries === null) return null
     this.followed.add(name)
-    return chunksOf(overlay(changes.entries, this.#between.entriesOf(name)))
+    return chunksOf(overlay(changes.entries, this.#between, name))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -5,6 +5,7 @@ import { quote } from '../../command/text.ts'
 import type { BackupFile, BackupHeader, OnProgress } from '../backup-format.ts'
 import { BrokenInput } from '../input/item.ts'
 import { keyOf, type KeyPosition, positionOf, precedes, type Section, sectionsOf } from './lines.ts'
+import type { LineCursor } from './merge-lines.ts'
 
 export interface Base {
   /** The file's name as the user gave it. */
@@ -36,24 +37,20 @@ export async function checkOrder({ backup, header }: Base, onProgress: OnProgres
       previous = null
       if (!unread.delete(bucket)) throw new BrokenInput('its buckets are not those of its header')
     }
-    for (const line of section.lines) previous = nextPosition(bucket, previous, line)
+    for (const line of section.lines) previous = checkFollows(bucket, previous, positionOf(bucket, keyOf(line)))
   }
   if (unread.size > 0) throw new BrokenInput('it ends before its last bucket')
   return sha256
 }
 
-/** Returns the position of the line's key. Throws BrokenInput unless it comes after `previous`. */
-export function nextPosition(bucket: string, previous: KeyPosition | null, line: Buffer): KeyPosition {
-  const position = positionOf(bucket, keyOf(line))
+/** Returns `position`. Throws BrokenInput unless it comes after `previous`. */
+export function checkFollows(bucket: string, previous: KeyPosition | null, position: KeyPosition): KeyPosition {
   if (previous === null || precedes(previous, position)) return position
   throw new BrokenInput(`its keys of ${quote(bucket)} are not in the order in which a cluster lists them`)
 }
 
-/**
- * A cursor in the records of one bucket at a time. To avoid a promise for each line, callers get the current one with
- * `reader.line ?? (await reader.fill())`. The methods throw BrokenInput if the file changes or cannot be read.
- */
-export class BaseReader implements AsyncDisposable {
+/** A cursor in the records of one bucket at a time. It throws BrokenInput if the file changes or cannot be read. */
+export class BaseReader implements LineCursor, AsyncDisposable {
   readonly #base: Base
   readonly #onProgress: OnProgress
   readonly #buckets: ReadonlySet<string>

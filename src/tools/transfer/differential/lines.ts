@@ -20,7 +20,8 @@ export interface KeyPosition {
   readonly key: string
 }
 
-const RECORD_START = Buffer.from('{"key":"')
+/** Every line is compared with these bytes, and an array is faster to index than a buffer. */
+const RECORD_START: readonly number[] = [...Buffer.from('{"key":"')]
 const QUOTE = 0x22
 
 export function positionOf(bucket: string, key: string): KeyPosition {

@@ -5,20 +5,14 @@ import { CommandError } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import type { BaseReader } from '../differential/base.ts'
-import {
-  fromBaseLine,
-  goneLine,
-  keyOf,
-  type KeyPosition,
-  positionOf,
-  precedes,
-  splitLines,
-} from '../differential/lines.ts'
+import { fromBaseLine, goneLine, type KeyPosition, positionOf, precedes, splitLines } from '../differential/lines.ts'
+import { BatchCursor, mergeLines, type Row } from '../differential/merge-lines.ts'
 import { type Difference, NO_DIFFERENCE, type Position } from './position.ts'
 import type { RecordSink, WriteLines } from './record-sink.ts'
 import { unreadableAmong } from './unreadable-keys.ts'
 
-const PENDING_KEYS_MAX = 1000
+/** The most keys about which the cluster is asked at once. */
+const GROUP_KEYS_MAX = 1000
 /** Lines are collected up to this size, because each write is compressed by itself and a small one hardly shrinks. */
 const WRITE_BYTES_MIN = 32 * 1024
 
@@ -33,6 +27,8 @@ export class DifferenceSink implements RecordSink {
   readonly #pending: (Buffer | string)[] = []
   /** The keys of this page that are listed, but cannot be read. */
   readonly #lost = new Set<string>()
+  /** The row of the last key that was compared. The base continues after it. */
+  #last: Row | null = null
 
   constructor(base: BaseReader, write: WriteLines, position: Position, connection: ClusterConnection) {
     this.#base = base
@@ -45,86 +41,75 @@ export class DifferenceSink implements RecordSink {
 
   /** Moves the base to where the position continues. It must be called first. */
   async seek(): Promise<this> {
-    const base = this.#base
-    await base.seek(this.#bucket)
-    for (let line = await base.fill(); line !== null; line = base.line ?? (await base.fill())) {
-      if (this.#isAhead(this.#positionOf(line))) break
-      base.advance()
-    }
+    await this.#base.seek(this.#bucket)
+    const { lastKey } = this.#state
+    if (lastKey !== null) for await (const rows of this.#rowsUpTo(lastKey)) this.#last = rows.at(-1) ?? null
     return this
   }
 
   async add(lines: Buffer, lost: readonly (readonly [key: string, reason: string])[]): Promise<void> {
-    const base = this.#base
-    const state = this.#state
     for (const [key] of lost) this.#lost.add(key)
-    let lastEqual: Buffer | null = null
-    for (const line of splitLines(lines)) {
-      if ((base.line ?? (await base.fill()))?.equals(line)) {
-        base.advance()
-        state.fromBase++
-        lastEqual = line
-        continue
-      }
-      if (lastEqual !== null) state.lastKey = keyOf(lastEqual)
-      lastEqual = null
-      await this.#compare(line)
+    const cursors = [BatchCursor.of(splitLines(lines)), this.#base]
+    for await (const rows of mergeLines(this.#bucket, cursors, 'first-ends')) {
+      rows.forEach((row) => this.#compare(row, row.lines[0]))
+      await this.#flush(GROUP_KEYS_MAX)
     }
-    if (lastEqual !== null) state.lastKey = keyOf(lastEqual)
     await this.#flush()
   }
 
   async endPage(isLast: boolean): Promise<void> {
     // Move past the unreadable keys that follow the page's last record now, because a resumed run would not know them.
-    for (const key of this.#lost) {
-      const position = positionOf(this.#bucket, key)
-      if (this.#isAhead(position) && (await this.#advanceTo(position)) !== null) this.#keepUnreadable()
-    }
-    if (isLast) await this.#advanceTo(null)
+    for (const key of this.#lost)
+      if (this.#isAhead(positionOf(this.#bucket, key))) await this.#passUnlisted(this.#rowsUpTo(key))
+    if (isLast) await this.#passUnlisted(mergeLines(this.#bucket, [BatchCursor.of([]), this.#base]))
     await this.#flush()
     this.#lost.clear()
     const state = this.#state
+    state.lastKey = this.#last?.position.key ?? null
     if (isLast) await this.#write(Buffer.from(state.unwritten + fromBaseLine(state.fromBase)))
     this.#position.difference = isLast ? { ...state, lastKey: null, fromBase: 0, unwritten: '' } : { ...state }
   }
 
-  async #compare(line: Buffer): Promise<void> {
-    const position = this.#positionOf(line)
-    if (!this.#isAhead(position))
+  /** Moves through the base up to and including the key. The line of a gone key stands for it in the merge. */
+  #rowsUpTo(key: string): AsyncGenerator<Row[], void> {
+    return mergeLines(this.#bucket, [BatchCursor.of([Buffer.from(goneLine(key))]), this.#base], 'first-ends')
+  }
+
+  /** Takes rows of keys for which the listing has no line. */
+  async #passUnlisted(batches: AsyncIterable<Row[]>): Promise<void> {
+    for await (const rows of batches) {
+      for (const row of rows) this.#compare(row, undefined)
+      await this.#flush(GROUP_KEYS_MAX)
+    }
+  }
+
+  /** Compares a key's line in the listing with its line in the base. */
+  #compare(row: Row, listed: Buffer | undefined): void {
+    const inBase = row.lines[1]
+    // The base is in order, so only a key that it lacks can be out of order.
+    if (inBase === undefined && !this.#isAhead(row.position))
       throw new CommandError(
         `the cluster has listed the keys of ${quote(this.#bucket)} in another order than the base has; take a full backup, without --base`,
       )
-    if ((await this.#advanceTo(position))?.equals(line)) this.#state.fromBase++
+    this.#last = row
+    if (listed === undefined) {
+      if (inBase === undefined) return
+      if (this.#lost.has(row.position.key)) this.#keepUnreadable()
+      else this.#pending.push(row.position.key)
+    } else if (inBase === listed || inBase?.equals(listed)) this.#state.fromBase++
     else {
       this.#state.changed++
-      this.#pending.push(line)
+      this.#pending.push(listed)
     }
   }
 
-  /**
-   * Moves through the base up to and including `end`, or to the end of the bucket if that is null. The keys before
-   * `end` are only in the base, so they are gone or unreadable. Returns the base's record at `end`, if it has one.
-   */
-  async #advanceTo(end: KeyPosition | null): Promise<Buffer | null> {
-    const base = this.#base
-    this.#state.lastKey = end?.key ?? null
-    for (;;) {
-      const line = base.line ?? (await base.fill())
-      if (line === null) return null
-      const position = this.#positionOf(line)
-      if (end !== null && precedes(end, position)) return null
-      base.advance()
-      if (position.key === end?.key) return line
-      if (this.#lost.has(position.key)) this.#keepUnreadable()
-      else this.#pending.push(position.key)
-      if (this.#pending.length >= PENDING_KEYS_MAX) await this.#flush()
-    }
+  /** Writes what is pending in groups, while at least `least` keys are left. */
+  async #flush(least = 1): Promise<void> {
+    while (this.#pending.length >= least) await this.#writeGroup(this.#pending.splice(0, GROUP_KEYS_MAX))
   }
 
-  async #flush(): Promise<void> {
-    if (this.#pending.length === 0) return
+  async #writeGroup(pending: readonly (Buffer | string)[]): Promise<void> {
     const state = this.#state
-    const pending = this.#pending.splice(0)
     const unlisted = pending.filter((one) => typeof one === 'string')
     const unreadable = await unreadableAmong(unlisted, this.#bucket, this.#position, this.#connection)
     const lines: Buffer[] = [Buffer.from(state.unwritten)]
@@ -148,11 +133,6 @@ export class DifferenceSink implements RecordSink {
   }
 
   #isAhead(position: KeyPosition): boolean {
-    const { lastKey } = this.#state
-    return lastKey === null || precedes(positionOf(this.#bucket, lastKey), position)
-  }
-
-  #positionOf(line: Buffer): KeyPosition {
-    return positionOf(this.#bucket, keyOf(line))
+    return this.#last === null || precedes(this.#last.position, position)
   }
 }

@@ -5,24 +5,24 @@
 // older than the stretch's end, are read whole.
 
 import { asResult } from '../../command/exit-status.ts'
-import { BrokenChain, ChainReader, type Entry, holdsBucket, isRecord, openChain } from '../archive/chain.ts'
+import { BrokenChain, ChainReader, holdsBucket, isRecord, openChain } from '../archive/chain.ts'
 import { type Archive, covers, nameOf, type Point } from '../archive/points.ts'
 import { isUnchanged, linesOf, valuesIn } from '../archive/stretch-changes.ts'
 import type { Stretch } from '../archive/stretch.ts'
-import { type KeyPosition, precedes } from '../differential/lines.ts'
+import { goneLine } from '../differential/lines.ts'
+import { BatchCursor, type LineCursor, mergeLines } from '../differential/merge-lines.ts'
 import type { Warn } from '../environment.ts'
 import { KeySet } from './key-set.ts'
 
 /** The most points that one pass over the stretch has open. */
 const OPEN_POINTS_MAX = 64
 
-/** A cursor in the bucket's lines of one point. */
+/** The bucket's lines of one point. */
 interface Source {
   readonly point: Point
   /** If not, a key without a line is as in the point's base. */
   readonly isWhole: boolean
-  readonly entries: AsyncGenerator<Entry, void>
-  next: Entry | void
+  readonly cursor: LineCursor
 }
 
 export class LaterChanges {
@@ -75,25 +75,32 @@ export class LaterChanges {
       return null
     }
     const isWhole = needsBase || !chain.every((layer) => holdsBucket(layer, bucket))
-    const entries = cleanUp.use(new ChainReader(chain)).entriesOf(bucket)
-    return { point, isWhole, entries, next: (await entries.next()).value }
+    return { point, isWhole, cursor: new BatchCursor(cleanUp.use(new ChainReader(chain)).linesOf(bucket)) }
   }
 
   async #compareWith(sources: readonly Source[]): Promise<void> {
-    for await (const { index, position, after } of linesOf(this.#stretch)) {
-      for (const source of sources) {
-        while (source.next && precedes(source.next.position, position))
-          source.next = (await source.entries.next()).value
-        if (differs(source, position, after)) this.keys.add(index)
+    await using afters = laterLinesOf(this.#stretch)
+    const cursors = [new BatchCursor(afters), ...sources.map(({ cursor }) => cursor)]
+    // The keys are numbered as `linesOf` numbers them.
+    let index = 0
+    for await (const rows of mergeLines(this.#stretch.bucket, cursors, 'first-ends'))
+      for (const { lines } of rows) {
+        const [after] = lines
+        if (after === undefined) continue
+        if (sources.some((source, at) => differs(source, lines[at + 1], after))) this.keys.add(index)
+        index++
       }
-    }
   }
 }
 
-/** The source must have reached the position. */
-function differs({ point, isWhole, next }: Source, { key }: KeyPosition, after: Buffer | undefined): boolean {
-  const line = next && next.position.key === key ? next.line : undefined
-  if (line === undefined ? !isWhole : after?.equals(line)) return false
+/** Yields a line for each key of the stretch: the one in the later point, or else that of a gone key. */
+async function* laterLinesOf(stretch: Stretch): AsyncGenerator<Buffer[], void> {
+  for await (const { key, after } of linesOf(stretch)) yield [after ?? Buffer.from(goneLine(key))]
+}
+
+/** Whether a key's line in the source shows a change since `after`, its line in the stretch's later point. */
+function differs({ point, isWhole }: Source, line: Buffer | undefined, after: Buffer): boolean {
+  if (line === undefined ? !isWhole : after.equals(line)) return false
   // An incomplete point also lacks the keys that it could not read.
   if (!point.isComplete && !isRecord(line)) return false
   return !isUnchanged(valuesIn(after), valuesIn(line), Date.parse(point.endedAt))
