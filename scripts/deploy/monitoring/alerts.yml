@@ -496,8 +496,8 @@ groups:
           do: 'Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them. If it logs nothing, it still sees the old files; with Docker, mount their directory.'
           manual: docs/operations/monitoring.md#certificates
       - alert: QuorateArchiveStale
-        # The metric is the start of the last point, and the command rests for nine times a point's duration. So its age reaches eleven
-        # times that duration, and an hour allows for points of five minutes. It is 0 until the first point has ended, which gets an hour too.
+        # The metric is the start of the stalest bucket's last reading. A bucket waits for ten times the nodes' work on it, so an hour
+        # allows for readings of five minutes. It is 0 until every bucket has been read, which gets an hour too.
         expr: >-
           time() - (quorate_archive_last_point_timestamp_seconds > 0) > 3600
           or (quorate_archive_last_point_timestamp_seconds == 0 and last_over_time(quorate_archive_last_point_timestamp_seconds[1h] offset 1h) == 0)

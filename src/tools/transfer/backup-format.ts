@@ -68,6 +68,18 @@ export interface BackupHeader {
   readonly isExcerpt?: true
   /** Absent in a full backup. */
   readonly base?: BaseReference
+  /** The buckets that a point of an archive has from an earlier reading, for which `startedAt` does not hold. */
+  readonly repeats?: readonly { readonly bucket: string; readonly startedAt: string }[]
+  /** The buckets that existed, but that a point of an archive could neither read nor repeat. */
+  readonly leftOut?: readonly string[]
+  /** In a point's file, the runs of gzip members after the header's: how many buckets and bytes each has. */
+  readonly blocks?: readonly { readonly buckets: number; readonly bytes: number }[]
+}
+
+/** Whole gzip members, by their distances from the end of the last bucket. */
+export interface Extent {
+  readonly from: number
+  readonly to: number
 }
 
 export const NO_SNAPSHOT = 'may hold part of a transaction'
@@ -115,6 +127,20 @@ export async function compress(lines: string | Buffer): Promise<Buffer> {
     members.push(promisify(gzip)(part, { level: GZIP_LEVEL, chunkSize: 1024 + (part.length >> 1) }))
   }
   return Buffer.concat(await Promise.all(members))
+}
+
+/** Where each bucket's block lies. It is empty for a header without `blocks`. Buckets of one block share an object. */
+export function extentsOf({ buckets, blocks = [] }: BackupHeader): Map<string, Extent> {
+  const extents = new Map<string, Extent>()
+  let first = 0
+  let from = blocks.reduce((sum, { bytes }) => sum + bytes, 0)
+  for (const block of blocks) {
+    const extent = { from, to: from - block.bytes }
+    for (const { name } of buckets.slice(first, first + block.buckets)) extents.set(name, extent)
+    first += block.buckets
+    from = extent.to
+  }
+  return extents
 }
 
 export function headerLine(header: BackupHeader): string {
@@ -246,6 +272,13 @@ export class BackupFile {
     return this.merge.text(difference, onProgress)
   }
 
+  /** The text of some members of a file that is as it was written. */
+  async *textIn({ from, to }: Extent, onProgress: OnProgress): AsyncGenerator<Buffer> {
+    const end = this.#size - TRAILER_BYTES
+    const bucketsEnd = end - ((await this.caveats()) === null ? 0 : CAVEATS_BYTES)
+    yield* gunzip(this.#bytes(end, onProgress, bucketsEnd - from, bucketsEnd - to))
+  }
+
   async *#ownText(onProgress: OnProgress): AsyncGenerator<Buffer> {
     const packing = await this.packing()
     yield* packing === 'original'
@@ -313,16 +346,17 @@ export class BackupFile {
     }
   }
 
-  async *#bytes(end: number, onProgress: (fraction: number) => void): AsyncGenerator<Buffer> {
-    for (let at = 0; at < end;) {
+  /** Yields a range of the bytes before `end`. It reads whole chunks, because only those have a CRC. */
+  async *#bytes(end: number, onProgress: OnProgress, from = 0, to = end): AsyncGenerator<Buffer> {
+    for (let at = from - (from % CHUNK_BYTES); at < to;) {
       const chunk = await this.#read(at, Math.min(CHUNK_BYTES, end - at))
       if (chunk.length === 0) throw new BrokenInput('it was truncated while it was being read')
       const crc = crc32(chunk)
       if (crc !== (this.#crcs.get(at) ?? crc)) throw new BrokenInput('it was overwritten while it was being read')
       this.#crcs.set(at, crc)
       onProgress(at / end)
+      yield chunk.subarray(Math.max(0, from - at), to - at)
       at += chunk.length
-      yield chunk
     }
   }
 
@@ -362,10 +396,22 @@ function headerIn(value: unknown): BackupHeader {
   const revisionFloor = numberAt(fields, 'revisionFloor')
   const salvaged = flagAt(fields, 'salvaged')
   const snapshotAt = textAt(fields, 'snapshotAt')
+  const repeats = objectsAt(fields, 'repeats').map((one) => ({
+    bucket: textAt(one, 'bucket') ?? '',
+    startedAt: textAt(one, 'startedAt') ?? '',
+  }))
+  const leftOut = fields.get('leftOut')
+  const blocks = objectsAt(fields, 'blocks').map((one) => ({
+    buckets: numberAt(one, 'buckets') ?? 0,
+    bytes: numberAt(one, 'bytes') ?? 0,
+  }))
   return {
     startedAt,
     clusterId,
     salvaged,
+    ...(repeats.length > 0 && { repeats }),
+    ...(Array.isArray(leftOut) && { leftOut: leftOut.map(String) }),
+    ...(blocks.length > 0 && { blocks }),
     ...(fields.has('snapshot') && { snapshot: flagAt(fields, 'snapshot') }),
     ...(snapshotAt !== null && { snapshotAt }),
     ...(flagAt(fields, 'isExcerpt') && { isExcerpt: true }),

@@ -53,8 +53,8 @@ export class ClusterConnection implements Cluster, AsyncDisposable {
   onRetry: ((reason: string) => void) | null = null
   readonly proxy: string | null
   readonly timeoutMs: number
-  /** `--retry-for`. */
-  readonly retryMs: number
+  /** `--retry-for`. An archive shortens it for buckets that keep failing. */
+  retryMs: number
   readonly #agent: ClusterAgent
   readonly #topology: Topology
   /**

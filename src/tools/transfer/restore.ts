@@ -6,7 +6,7 @@ import { messageOf } from '../../errors.ts'
 import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
 import { hintsWarning } from '../command/hints-warning.ts'
 import { escapeText, quote } from '../command/text.ts'
-import { checkAges, type OpenPoint, openPoint } from './archive/point-at.ts'
+import { checkAges, type OpenPoint, openPoint, warnOfLeftOut, warnOfRepeats } from './archive/point-at.ts'
 import { BackupFile } from './backup-format.ts'
 import { bucketsToWrite, chooses, isPattern } from './bucket-patterns.ts'
 import { hasPendingHints } from './bucket-reader.ts'
@@ -46,9 +46,11 @@ export async function runRestore(file: string, options: RestoreOptions, env: Res
   const contents = { ...(await verify(backup, filter, request)), ...('point' in source && { point: source.point }) }
   if (options.prune) checkFitForPruning(contents, env)
   checkPacking(contents.packing, request)
+  warnOfLeftOut(contents.header, request)
   const sources = chosenBuckets(contents, request)
   const names = sources.map(({ name }) => name)
   if ('point' in source) checkAges(source, names, request)
+  else warnOfRepeats(contents.header, names, env)
   warnOfCaveats(contents.caveats, env)
   // Without `await`, a failure would count as unhandled while the file is being closed.
   if (options.verify) return await describe(contents, request)

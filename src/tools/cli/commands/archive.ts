@@ -51,7 +51,8 @@ export function register(command: Command, io: CommandIo): void {
       `
 Each point has what a backup at that time would have, but of a cache only the settings.
 A bucket with the setting changesSeconds costs a point only its changes; all keys of the others are read.
-Points are delayed if they would take over a tenth of the nodes' time.
+A point repeats a bucket from the point before if it cannot be read, or if reading it that often
+would take over a tenth of a node's time. Each day's first point and --once read every bucket that they can.
 What undo has saved also stays for --keep, which is never shorter than --keep-all.
 Without --keep or --keep-all, a longer time that the last point was given still applies.
 The last daily point before a bucket lost half of its keys stays twice as long as --keep.

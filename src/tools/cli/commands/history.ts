@@ -60,6 +60,7 @@ async function showHistory(
   if (flags.prefix !== undefined) throw new UsageError('--prefix needs --keys')
   const { Archive } = await import('../../transfer/archive/points.ts')
   const { hasBucket, mayHave, pointsWithin, rowOf, statesOf } = await import('../../transfer/archive/history.ts')
+  const { listOf } = await import('../../transfer/archive/point-at.ts')
   let isDamaged = false
   const onFlaw = (line: string): void => {
     isDamaged = true
@@ -71,8 +72,14 @@ async function showHistory(
   const points = pointsWithin(archive, flags).filter((point) => bucket === undefined || mayHave(point, bucket))
   if (bucket === undefined || key === undefined) {
     const rows = points.map((point) => rowOf(point, bucket))
-    const cells = rows.map(({ startedAt, endedAt, changed, deleted, isDaily, repeats, isComplete }) => {
-      const notes = [isDaily && 'daily', repeats.length > 0 && 'no snapshot', !isComplete && 'may lack keys']
+    const cells = rows.map(({ startedAt, endedAt, changed, deleted, isDaily, repeats, leftOut = [], isComplete }) => {
+      const repeated = repeats.filter((name) => !leftOut.includes(name))
+      const notes = [
+        isDaily && 'daily',
+        repeated.length > 0 && `repeats ${listOf(repeated)}`,
+        leftOut.length > 0 && `lacks ${listOf(leftOut)}`,
+        !isComplete && 'may lack keys',
+      ]
       return [startedAt, endedAt, changed, deleted, notes.filter(Boolean).join(', ')]
     })
     await (flags.json

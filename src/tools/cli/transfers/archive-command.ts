@@ -1,7 +1,7 @@
 // Runs `quorate archive` until a signal, and serves its metric.
 
 import type { Command } from 'commander'
-import { archiveOnce, Archiver } from '../../transfer/archive/archiver.ts'
+import { archiveOnce, Archiver, EVERY_MS } from '../../transfer/archive/archiver.ts'
 import { onSignals } from '../processes/guarded-command.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
 import type { MetricsFlags } from './metrics-flags.ts'
@@ -10,7 +10,6 @@ import { environmentOf } from './transfer-command.ts'
 
 /** Durations are in seconds. */
 interface ArchiveFlags extends MetricsFlags {
-  readonly retryFor: number
   readonly every?: number
   readonly keepAll?: number
   readonly keep?: number
@@ -21,7 +20,7 @@ interface ArchiveFlags extends MetricsFlags {
 
 export async function runArchive(directory: string, command: Command, io: CommandIo): Promise<void> {
   const flags = command.optsWithGlobals<ArchiveFlags>()
-  const { every = 60, keepAll, keep, retryFor, bucket: names = [] } = flags
+  const { every, keepAll, keep, bucket: names = [] } = flags
   const [keepAllMs, keepMs] = [keepAll, keep].map((seconds) => seconds && seconds * 1000)
   const options = { keepAllMs, keepMs, names }
   const env = { ...environmentOf(command, io), ...(flags.quiet && { note() {} }) }
@@ -31,14 +30,14 @@ export async function runArchive(directory: string, command: Command, io: Comman
   if (flags.once) return await archiveOnce(directory, options, env, stop.signal)
   await using archiver = await Archiver.open(directory, options, env, stop.signal)
   if (flags.metricsPort !== undefined) cleanUp.defer(await serveMetrics(flags, io, () => metricsOf(archiver)))
-  await archiver.run({ everyMs: every * 1000, retryMs: retryFor * 1000 }, stop.signal)
+  await archiver.run({ everyMs: every === undefined ? EVERY_MS : every * 1000 }, stop.signal)
 }
 
 async function metricsOf({ lastPointMs }: Archiver): Promise<string> {
   // Loading the library would be a noticeable share of the cost of `--once`.
   const { MetricSet } = await import('../../../support/telemetry/metric-set.ts')
   const set = new MetricSet()
-  const help = 'When the last point began that is as good as a backup; 0 if there is none.'
+  const help = 'When the stalest bucket of the last complete point was read; 0 if one never was.'
   set.gauge('quorate_archive_last_point_timestamp_seconds', help, [[{}, lastPointMs / 1000]])
   return await set.text()
 }

@@ -1,28 +1,39 @@
-// Adds one point to an archive, by the steps of a backup.
+// Adds one point to an archive: lists the buckets, tries to read those whose turn has come, repeats the others from the
+// point before, and then writes the file and its description.
 
 import { asResult, CommandError, EXIT } from '../../command/exit-status.ts'
-import { MAY_LACK_KEYS } from '../backup-format.ts'
+import { escapeText, quote } from '../../command/text.ts'
+import { type BackupHeader, MAY_LACK_KEYS } from '../backup-format.ts'
 import { chooses, isPattern } from '../bucket-patterns.ts'
 import { holdsKeys } from '../bucket-reader.ts'
 import { type BucketEntry, isAtomicEntry, isCache, lookUpBucket } from '../buckets.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
-import { NoSnapshot, noteLosses, writeBuckets } from '../dump/passes.ts'
-import type { DumpRun } from '../dump/run.ts'
-import { SnapshotKeeper } from '../dump/snapshot.ts'
+import { chosenBuckets, endBackup, withUnlisted } from '../dump/layout.ts'
+import { isAffectedByLoss } from '../dump/passes.ts'
 import type { Environment } from '../environment.ts'
 import { openArchiveOutput } from '../output.ts'
-import { Stopwatch } from '../summary.ts'
-import { BrokenChain, type Chain, ChainReader, changesBetween, holdsBucket, isRecord, openChain } from './chain.ts'
-import { afterListings } from './feed-changes.ts'
-import { PointLayout, usesFeed } from './point-layout.ts'
-import { type Archive, type BucketChanges, type BucketSize, nameOf, type Point, type Retention } from './points.ts'
-import { withRoom } from './room.ts'
+import { revisionFloorOf } from '../revisions.ts'
+import { type Attempt, attemptAll, type DueBucket } from './bucket-attempts.ts'
+import { BucketDifference } from './bucket-difference.ts'
+import { usesFeed } from './bucket-reading.ts'
+import { BrokenChain, type Chain, ChainReader, holdsBucket, isRecord } from './chain.ts'
+import type { CheckedFiles } from './checked-files.ts'
+import { longerIntervals, type Turn, type Turns, waitingAt } from './pace.ts'
+import { bytesOfPoint, referenceTo } from './point-layout.ts'
+import { type Before, type Part, partsOf } from './point-parts.ts'
+import { type Archive, type BucketChanges, isIntact, nameOf, type Point, type Retention } from './points.ts'
 import { agesAfter } from './retention.ts'
-import { FULL, type Placement, placementAfter, placementOfRepeat } from './schedule.ts'
+import { withRoom } from './room.ts'
+import { FULL, type Placement, placementAfter } from './schedule.ts'
+import { Spool } from './spool.ts'
 
 export interface PointJob {
   readonly archive: Archive
+  readonly files: CheckedFiles
   readonly names: readonly string[]
+  /** The names and patterns of the buckets that are read even if their turn has not come. */
+  readonly afresh: readonly string[]
+  readonly everyMs: number
   readonly retention: Retention
   readonly connection: ClusterConnection
   readonly env: Environment
@@ -31,77 +42,63 @@ export interface PointJob {
 export interface AddedPoint {
   readonly point: Point
   readonly bytes: number
-  /** The time that the point took. A daily one omits the buckets with a feed, which are listed only once a day. */
-  readonly durationMs: number
-  /** The buckets whose points a feed would make cheap. */
-  readonly withoutFeed: readonly string[]
+  /** The buckets that are too large to be read for every point, the rarest first. */
+  readonly slowed: readonly SlowedBucket[]
   /** The names and patterns that match no bucket with keys or settings. The point covers them all the same. */
   readonly unmatched: readonly string[]
 }
 
-export async function addPoint(job: PointJob): Promise<AddedPoint> {
-  const { archive, env } = job
-  await using cleanUp = new AsyncDisposableStack()
-  const previous = archive.points.at(-1)
-  const chain = await openChain(archive, previous?.files ?? [], cleanUp).catch(asResult(BrokenChain))
-  if (chain instanceof BrokenChain) env.warn(`${chain.message}; the next point is a full backup`)
-  const earlier = chain instanceof BrokenChain ? [] : chain
-  const placement = earlier.length === 0 ? FULL : placementAfter(archive.points, Date.now())
-  const added = await writePoint(job, earlier, placement, false).catch(asResult(NoSnapshot))
-  if (!(added instanceof NoSnapshot)) return added
-  if (previous === undefined || earlier.length === 0) throw new CommandError(added.reason, EXIT.quorumNotMet)
-  env.warn(`${added.reason}; the point repeats the atomic buckets of the one before`)
-  await archive.removeUnfinished()
-  return await writePoint(job, earlier, placementOfRepeat(previous), true)
+export interface SlowedBucket {
+  readonly name: string
+  readonly intervalMs: number
+  readonly lacksFeed: boolean
 }
 
-/** `earlier` is the chain of the point before. Its last layers are the base. */
-async function writePoint(
-  job: PointJob,
-  earlier: Chain,
-  { base, level }: Placement,
-  repeatsAtomic: boolean,
-): Promise<AddedPoint> {
+export async function addPoint(job: PointJob): Promise<AddedPoint> {
   const { archive, names, retention, connection, env } = job
-  const begunAt = performance.now()
-  const previous = archive.points.at(-1)
-  const shared = earlier.slice(earlier.length - base.length)
-  await using parts = new PointLayout({
-    names,
-    baseFiles: base,
-    base: shared,
-    between: earlier.slice(0, earlier.length - base.length),
-    cursors: previous ? await archive.cursorsOf(nameOf(previous)) : new Map(),
-    repeatsAtomic,
-    startsFeeds: previous?.isComplete !== false,
-  })
-  const layout = { ...parts.layout, encode: withRoom(archive.path, (lines) => parts.layout.encode(lines)) }
-  const name = archive.nextName(base.length === 0 ? 'backup' : 'diff')
-  const file = archive.pathOf(name)
-  const destination = { type: 'file', path: file, [Symbol.asyncDispose]: async () => {} } as const
-  await using output = await openArchiveOutput(file)
-  await using keeper = new SnapshotKeeper(connection)
-  const policy = repeatsAtomic ? 'none' : 'required'
-  const stopwatch = new Stopwatch()
-  const run: DumpRun = { file, destination, layout, options: {}, policy, connection, output, keeper, stopwatch, env }
-  const position = await writeBuckets(run)
-  const cursors = await afterListings(connection, parts.cursors, parts.followed)
-  const unmatched = await unmatchedNames(connection, names, [...parts.buckets.values()], parts.repeats)
+  const { before, placement } = await openPrevious(job)
+  const { base, level } = placement
+  const isDaily = base.length === 0
+  const name = archive.nextName(isDaily ? 'backup' : 'diff')
+  await using output = await openArchiveOutput(archive.pathOf(name))
+  await using spool = new Spool(archive.pathOf(`${name}.partial`))
+  await using difference = new BucketDifference(before.chain, base.length)
+  using progress = await env.startProgress()
+
+  const startedAt = new Date().toISOString()
+  const entries = await listBuckets(job, before.chain)
+  const node = (await connection.askWithQuorum('/v1/whoami')).origin
+  const list = () => chosenBuckets(connection, names, false)
+  const reading = { connection, node, isDaily, difference, spool, warn: env.warn, env, progress, list }
+  const attempts = await attemptAll(reading, dueAmong(entries, before, job, isDaily ? null : startedAt))
+  const { parts, leftOut } = await partsOf(entries, attempts, before, reading)
+  reportFailures(attempts, leftOut, before, env)
+  const buckets = parts.map(({ entry }) => entry)
+  const repeated = parts.flatMap(({ entry, repeats }) => (repeats ? { bucket: entry.name, ...repeats } : []))
+  const repeats = [...repeated.map(({ bucket }) => bucket), ...leftOut]
+  const unmatched = await unmatchedNames(connection, names, buckets, repeats)
   await connection.confirm()
-  await noteLosses(run, position)
-  if (repeatsAtomic && previous?.isComplete === false) position.mayLackKeys = true
-  const { startedAt, isPartial, mayLackKeys, lost } = position
-  if (isPartial) throw new CommandError('some partitions have no complete replica within reach', EXIT.quorumNotMet)
+  const { lost, mayLackKeys, intact } = await flawsOf(job, parts)
   if (mayLackKeys) env.warn(`the point ${MAY_LACK_KEYS}`)
   const endedAt = new Date().toISOString()
-  const own = { name, sha256: await layout.end(output, position), level, isRepeat: repeatsAtomic }
-  await output.close()
 
-  await using cleanUp = new AsyncDisposableStack()
-  const top = await openChain(archive, [{ ...own, name: `${name}.partial` }], cleanUp)
-  const sizes = base.length === 0 ? await sizesIn(top) : []
-  const buckets = [...parts.buckets.values()]
-  const daily = base.length === 0 ? { sizes, undoFiles: await archive.undoFiles() } : null
+  const header: BackupHeader = {
+    startedAt,
+    clusterId: connection.clusterId,
+    buckets,
+    ...(await atomicFieldsOf(connection, parts)),
+    ...(!isDaily && { base: referenceTo(base, before.chain.slice(-base.length)) }),
+    ...(repeated.length > 0 && { repeats: repeated.map(({ bucket, startedAt }) => ({ bucket, startedAt })) }),
+    ...(leftOut.length > 0 && { leftOut }),
+  }
+  const checkRoom = withRoom(archive.path, async (bytes) => bytes as Buffer)
+  const sections = parts.map(({ section }) => section)
+  for await (const bytes of bytesOfPoint(header, sections, spool)) await output.write(await checkRoom(bytes))
+  const sha256 = await endBackup(output, { lost, mayLackKeys, snapshot: { type: 'none' } })
+
+  const sizes = isDaily ? parts.map(({ entry, counts }) => ({ bucket: entry.name, keys: counts.lines })) : []
+  const isComplete = !mayLackKeys && lost === 0
+  const daily = isDaily ? { sizes, undoFiles: await archive.undoFiles() } : null
   const point: Point = {
     clusterId: connection.clusterId,
     names,
@@ -109,19 +106,171 @@ async function writePoint(
     retention,
     startedAt,
     endedAt,
-    files: [own, ...base],
-    changes: await countChanges(earlier, [...top, ...shared], parts.followed),
-    repeats: parts.repeats,
-    isComplete: mayLackKeys !== true && lost === undefined,
+    files: [{ name, sha256, level }, ...base],
+    changes: [...changesIn(parts), ...(await removalsSince(before.chain, buckets, names))],
+    repeats,
+    ...(repeated.length > 0 && { readings: repeated }),
+    ...(leftOut.length > 0 && { leftOut }),
+    isComplete,
+    ...(!isComplete && { intact: [...intact] }),
     sizes,
     ...agesAfter(archive.points, startedAt, retention, daily),
   }
-  // A feed would not bring the keys that an incomplete point lacks.
-  await output.finish(() => archive.writeDescription(point, point.isComplete ? cursors : new Map()))
+  const turns = turnsAfter(entries, attempts, before.turns, point)
+  await output.finish(() => archive.writeDescription(point, { cursors: cursorsOf(parts, intact), turns }))
   archive.points.push(point)
-  const withoutFeed = buckets.filter((one) => !usesFeed(one) && !isAtomicEntry(one) && !isCache(one))
-  const durationMs = ((base.length === 0 ? parts.feedsBeganAt : null) ?? performance.now()) - begunAt
-  return { point, bytes: output.bytes, durationMs, withoutFeed: withoutFeed.map((bucket) => bucket.name), unmatched }
+  return { point, bytes: output.bytes, slowed: slowedAmong(entries, turns, job.everyMs), unmatched }
+}
+
+/** A daily point checks all files of the point before again. If one is damaged, that point gives nothing to the new one. */
+async function openPrevious({ archive, files, env }: PointJob): Promise<{ before: Before; placement: Placement }> {
+  const point = archive.points.at(-1)
+  const placement = placementAfter(archive.points, Date.now())
+  if (placement.base.length === 0) await files.keepOnly([])
+  const opened = await files.open(point?.files ?? []).catch(asResult(BrokenChain))
+  if (opened instanceof BrokenChain) env.warn(`${opened.message}; the next point is a full backup`)
+  const chain = opened instanceof BrokenChain ? [] : opened
+  const bookmarks = point ? await archive.bookmarksOf(nameOf(point)) : { cursors: new Map(), turns: new Map() }
+  const before = { ...bookmarks, point, points: archive.points, chain }
+  return { before, placement: chain.length === 0 ? FULL : placement }
+}
+
+/** The atomic buckets come first, as in every backup. */
+async function listBuckets({ connection, names }: PointJob, [previous]: Chain): Promise<BucketEntry[]> {
+  const listing = await chosenBuckets(connection, names, false)
+  if (listing.isPartial) throw new CommandError('too few members answer to list all buckets', EXIT.quorumNotMet)
+  const { buckets } = await withUnlisted(connection, listing, previous?.header.buckets ?? [], names)
+  return buckets.toSorted((a, b) => Number(isAtomicEntry(b)) - Number(isAtomicEntry(a)))
+}
+
+/** Without a time, every bucket is due. So is one that the point before cannot supply, unless it has just failed. */
+function dueAmong(
+  entries: readonly BucketEntry[],
+  { point, chain: [top], cursors, turns }: Before,
+  { afresh, everyMs }: PointJob,
+  time: string | null,
+): DueBucket[] {
+  const waiting = time === null ? new Set() : waitingAt(Date.parse(time), turns, everyMs)
+  const isHeld = (name: string): boolean => top !== undefined && holdsBucket(top, name)
+  const hasFailed = (name: string): boolean => turns.get(name)?.failure !== undefined
+  const mayWait = (name: string): boolean =>
+    waiting.has(name) && !chooses(afresh, name) && (isHeld(name) || hasFailed(name))
+  return entries
+    .filter((entry) => !isCache(entry) && !mayWait(entry.name))
+    .map((entry) => ({
+      entry,
+      cursor: isHeld(entry.name) ? cursors.get(entry.name) : undefined,
+      startsFeed: point === undefined || point.isComplete || !isHeld(entry.name) || isIntact(point, entry.name),
+      hasFailedBefore: hasFailed(entry.name),
+    }))
+}
+
+/** Throws if the archive's first point would have nothing but failures. */
+function reportFailures(
+  attempts: ReadonlyMap<string, Attempt>,
+  leftOut: readonly string[],
+  { point }: Before,
+  { warn }: Environment,
+): void {
+  const failures = [...attempts].flatMap(([name, attempt]) => (attempt.type === 'failed' ? { name, ...attempt } : []))
+  const [first] = failures
+  if (first !== undefined && point === undefined && failures.length === attempts.size)
+    throw new CommandError(first.reason, first.status)
+  for (const { name, reason } of failures) {
+    const effect = leftOut.includes(name) ? 'leaves it out' : 'repeats it from the one before'
+    warn(`${quote(name)} cannot be read, so the point ${effect}: ${escapeText(reason)}`)
+  }
+}
+
+/** What the point lacks, and the buckets that lack nothing. A loss does not affect a reading from before it. */
+async function flawsOf(
+  { connection, names }: PointJob,
+  parts: readonly Part[],
+): Promise<{ lost: number; mayLackKeys: boolean; intact: Set<string> }> {
+  const read = parts.filter(({ repeats }) => repeats === undefined).map(({ entry }) => entry.name)
+  const isWhole = ({ entry, repeats, lost, mayLackKeys }: Part): boolean =>
+    lost === 0 && !mayLackKeys && (repeats !== undefined || !connection.losses.affect(entry.settings))
+  return {
+    lost: parts.reduce((sum, { lost }) => sum + lost, 0),
+    mayLackKeys: parts.some(({ mayLackKeys }) => mayLackKeys) || (await isAffectedByLoss(connection, names, read)),
+    intact: new Set(parts.filter(isWhole).map(({ entry }) => entry.name)),
+  }
+}
+
+/** The floor only rises, so it covers every revision that was read. Of several snapshots, the header names the oldest. */
+async function atomicFieldsOf(
+  connection: ClusterConnection,
+  parts: readonly Part[],
+): Promise<Pick<BackupHeader, 'revisionFloor' | 'snapshot' | 'snapshotAt'>> {
+  if (!parts.some(({ entry }) => isAtomicEntry(entry))) return { snapshot: false }
+  const revisionFloor = await revisionFloorOf(connection)
+  const [snapshotAt] = parts.flatMap((part) => part.snapshotAt ?? []).sort()
+  return { ...(revisionFloor !== null && { revisionFloor }), snapshot: true, ...(snapshotAt && { snapshotAt }) }
+}
+
+function changesIn(parts: readonly Part[]): BucketChanges[] {
+  return parts
+    .map(({ entry, counts: { changed, deleted } }) => ({ bucket: entry.name, changed, deleted }))
+    .filter(({ changed, deleted }) => changed + deleted > 0)
+}
+
+/** The keys of the buckets that have been deleted since the point before, or have become caches. */
+async function removalsSince(
+  earlier: Chain,
+  buckets: readonly BucketEntry[],
+  names: readonly string[],
+): Promise<BucketChanges[]> {
+  const held = new Set(buckets.filter((entry) => !isCache(entry)).map(({ name }) => name))
+  await using reader = new ChainReader(earlier)
+  const removals: BucketChanges[] = []
+  for (const bucket of earlier[0]?.buckets.keys() ?? []) {
+    if (held.has(bucket) || !(names.length === 0 || chooses(names, bucket))) continue
+    let deleted = 0
+    for await (const lines of reader.linesOf(bucket)) deleted += lines.filter(isRecord).length
+    if (deleted > 0) removals.push({ bucket, changed: 0, deleted })
+  }
+  return removals
+}
+
+/** A feed would not bring the keys that a bucket lacks, so only an intact one keeps its cursor. */
+function cursorsOf(parts: readonly Part[], intact: ReadonlySet<string>): Map<string, string> {
+  const cursors = new Map<string, string>()
+  for (const { entry, cursor } of parts)
+    if (cursor !== undefined && intact.has(entry.name)) cursors.set(entry.name, cursor)
+  return cursors
+}
+
+function turnsAfter(
+  entries: readonly BucketEntry[],
+  attempts: ReadonlyMap<string, Attempt>,
+  earlier: Turns,
+  { startedAt, endedAt }: Point,
+): Turns {
+  const times = { startMs: Date.parse(startedAt), endMs: Date.parse(endedAt) }
+  const turns = new Map<string, Turn>()
+  for (const { name } of entries.filter((entry) => !isCache(entry))) {
+    const attempt = attempts.get(name)
+    if (attempt === undefined) turns.set(name, earlier.get(name) as Turn)
+    else
+      turns.set(name, {
+        ...times,
+        workMs: attempt.workMs,
+        ...(attempt.type === 'failed' && { failure: attempt.reason }),
+      })
+  }
+  return turns
+}
+
+function slowedAmong(entries: readonly BucketEntry[], turns: Turns, everyMs: number): SlowedBucket[] {
+  const intervals = longerIntervals(turns, everyMs)
+  return entries
+    .filter(({ name }) => intervals.has(name) && turns.get(name)?.failure === undefined)
+    .map((entry) => ({
+      name: entry.name,
+      intervalMs: intervals.get(entry.name) as number,
+      lacksFeed: !usesFeed(entry) && !isAtomicEntry(entry),
+    }))
+    .sort((a, b) => b.intervalMs - a.intervalMs)
 }
 
 /** Those of the names and patterns that match nothing in a point with these buckets and repeats. */
@@ -140,40 +289,4 @@ export async function unmatchedNames(
   const unmatched: string[] = []
   for (const name of new Set(names)) if (!(await isMatched(name))) unmatched.push(name)
   return unmatched
-}
-
-async function sizesIn(full: Chain): Promise<BucketSize[]> {
-  await using reader = new ChainReader(full)
-  const sizes: BucketSize[] = []
-  for (const bucket of full[0]?.buckets.keys() ?? []) {
-    let keys = 0
-    for await (const _entry of reader.entriesOf(bucket)) keys++
-    sizes.push({ bucket, keys })
-  }
-  return sizes
-}
-
-/**
- * Counts the keys in which two consecutive points differ. Their common layers need not be read if the later point's own
- * file has every changed key. It does if its base is the earlier point, and for a bucket whose feed it has `followed`.
- */
-async function countChanges(earlier: Chain, later: Chain, followed: ReadonlySet<string>): Promise<BucketChanges[]> {
-  const ownOfEarlier = earlier.filter((layer) => !later.includes(layer))
-  await using cleanUp = new AsyncDisposableStack()
-  const readersOf = (...chains: Chain[]): ChainReader[] => chains.map((chain) => cleanUp.use(new ChainReader(chain)))
-  const whole = readersOf(earlier, later)
-  const own = readersOf(ownOfEarlier, later.slice(0, 1))
-  const tops = [...later.slice(0, 1), ...earlier.slice(0, 1)]
-  const changes: BucketChanges[] = []
-  for (const bucket of new Set(tops.flatMap(({ buckets }) => [...buckets.keys()]))) {
-    const isInBoth = tops.every((layer) => holdsBucket(layer, bucket))
-    const [before, after] = isInBoth && (ownOfEarlier.length === 0 || followed.has(bucket)) ? own : whole
-    const counts = { bucket, changed: 0, deleted: 0 }
-    for await (const lines of changesBetween(before as ChainReader, after as ChainReader, bucket)) {
-      if (isRecord(lines.after)) counts.changed++
-      else if (isRecord(lines.before) || (before === own[0] && lines.after !== undefined)) counts.deleted++
-    }
-    if (counts.changed + counts.deleted > 0) changes.push(counts)
-  }
-  return changes
 }

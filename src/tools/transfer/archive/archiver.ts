@@ -6,10 +6,12 @@ import { asResult, CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { type Environment, NO_PROGRESS } from '../environment.ts'
 import { BrokenInput } from '../input/item.ts'
-import { type AddedPoint, addPoint, unmatchedNames } from './add-point.ts'
+import { type AddedPoint, addPoint, type PointJob, type SlowedBucket, unmatchedNames } from './add-point.ts'
+import { CheckedFiles } from './checked-files.ts'
+import { listOf, spanOf } from './point-at.ts'
 import { rowOf } from './history.ts'
 import { lockUnlessRunning, type PointAnswer, POLL_MS, pointOrLock, PointRequests } from './point-requests.ts'
-import { Archive, covers, nameOf, type Point, type Retention } from './points.ts'
+import { Archive, covers, nameOf, type Point, readingOf, type Retention } from './points.ts'
 import { dropExpired, type RetentionFlags, retentionOf } from './retention.ts'
 
 export interface ArchiveOptions extends RetentionFlags {
@@ -20,14 +22,14 @@ export interface ArchiveOptions extends RetentionFlags {
 
 export interface Pace {
   readonly everyMs: number
-  /** `--retry-for`. */
-  readonly retryMs: number
 }
 
-/** A point starts no sooner after the one before than this many times that one's duration. */
-const PACE = 10
+/** What one point must read. */
+type Demand = Pick<PointJob, 'afresh' | 'everyMs'>
+
+/** The default of `--every`. */
+export const EVERY_MS: number = 60_000
 const PAUSE_MS_MIN = 100
-const NAMES_SHOWN_MAX = 10
 
 /** The archive is of another cluster, so no retry can help. */
 class OtherCluster extends CommandError {}
@@ -39,15 +41,15 @@ export async function archiveOnce(
   env: Environment,
   signal: AbortSignal,
 ): Promise<void> {
-  const lock = await pointOrLock(path, env, signal)
+  const lock = await pointOrLock(path, ['*'], env, signal)
   const { point, bytes, unmatched } = await (typeof lock === 'string'
     ? checkedAnswer(path, lock, options, env)
-    : Archiver.addOne(path, lock, options, env, signal))
+    : Archiver.addOne(path, lock, options, ['*'], env, signal))
   await env.summarize({ ...rowOf(point), bytes }, describe({ point, bytes }))
   if (!point.isComplete) throw new CommandError('the point is saved, but it may lack keys')
   if (unmatched.length > 0) throw new CommandError(`the point is saved, but ${unmatchedWarning(unmatched)}`)
   if (point.repeats.length > 0)
-    throw new CommandError('the point is saved, but its atomic buckets are not current', EXIT.quorumNotMet)
+    throw new CommandError(`the point is saved, but ${listOf(point.repeats)} could not be read`, EXIT.quorumNotMet)
 }
 
 /** The running archive has its own `--url` and `--bucket`, so its point may not be the one that was asked for. */
@@ -70,13 +72,20 @@ async function checkedAnswer(
   return { point, bytes: (await stat(archive.pathOf(name))).size, unmatched }
 }
 
-/** Gets a new point of the archive's buckets, from the running archive or by itself. It drops no old point. */
-export async function getPoint(earlier: Archive, env: Environment): Promise<{ archive: Archive; point: Point }> {
+/**
+ * Gets a new point of the archive's buckets, from the running archive or by itself. It reads those that `afresh` matches,
+ * may repeat the others, and drops no old point.
+ */
+export async function getPoint(
+  earlier: Archive,
+  afresh: readonly string[],
+  env: Environment,
+): Promise<{ archive: Archive; point: Point }> {
   const { path, points } = earlier
   const { names } = points.at(-1) as Point
-  const lock = await pointOrLock(path, env)
+  const lock = await pointOrLock(path, afresh, env)
   const options = { keepAllMs: undefined, keepMs: undefined, names, keepsExpired: true }
-  const name = typeof lock === 'string' ? lock : nameOf((await Archiver.addOne(path, lock, options, env)).point)
+  const name = typeof lock === 'string' ? lock : nameOf((await Archiver.addOne(path, lock, options, afresh, env)).point)
   const archive = await Archive.open(path)
   return { archive, point: pointNamed(archive, name) }
 }
@@ -97,6 +106,7 @@ function requireSameCluster({ path, points }: Archive, actual: string): void {
 
 export class Archiver implements AsyncDisposable {
   readonly #archive: Archive
+  readonly #files: CheckedFiles
   readonly #lock: AsyncDisposable
   readonly #options: ArchiveOptions
   readonly #retention: Retention
@@ -112,11 +122,12 @@ export class Archiver implements AsyncDisposable {
     path: string,
     lock: AsyncDisposable,
     options: ArchiveOptions,
+    afresh: readonly string[],
     env: Environment,
     signal: AbortSignal = new AbortController().signal,
   ): Promise<AddedPoint> {
     await using archiver = await Archiver.#holding(path, lock, options, env)
-    return await archiver.#add(env, signal)
+    return await archiver.#add({ afresh, everyMs: EVERY_MS }, env, signal)
   }
 
   static async #holding(
@@ -135,20 +146,23 @@ export class Archiver implements AsyncDisposable {
 
   private constructor(archive: Archive, lock: AsyncDisposable, options: ArchiveOptions, env: Environment) {
     this.#archive = archive
+    this.#files = new CheckedFiles(archive)
     this.#lock = lock
     this.#options = options
     this.#retention = retentionOf(options, archive.points.at(-1)?.retention)
     this.#env = env
   }
 
-  /** The start of the last point that is as good as a backup, or 0. */
+  /** When the stalest bucket of the last complete point was read. It is 0 if a bucket has never been read. */
   get lastPointMs(): number {
-    const point = this.#archive.points.findLast(({ isComplete, repeats }) => isComplete && repeats.length === 0)
-    return point === undefined ? 0 : Date.parse(point.startedAt)
+    const { points } = this.#archive
+    const point = points.findLast(({ isComplete }) => isComplete)
+    if (point === undefined || point.leftOut !== undefined) return 0
+    return Date.parse((stalestOf(point, points) ?? point).startedAt)
   }
 
   /** Adds points until the signal. A warning is not repeated while its cause lasts. */
-  async run({ everyMs, retryMs }: Pace, signal: AbortSignal): Promise<void> {
+  async run({ everyMs }: Pace, signal: AbortSignal): Promise<void> {
     const requests = new PointRequests(this.#archive.path)
     let earlierWarnings = new Set<string>()
     while (!signal.aborted) {
@@ -160,25 +174,23 @@ export class Archiver implements AsyncDisposable {
       }
       const env = { ...this.#env, warn, startProgress: async () => NO_PROGRESS }
       const asking = await requests.waiting()
-      const added = await this.#add(env, signal).catch(asResult(CommandError))
+      const afresh = await requests.bucketsOf(asking)
+      const added = await this.#add({ afresh, everyMs }, env, signal).catch(asResult(CommandError))
       const elapsedMs = performance.now() - startedAt
       // A command whose request stays unanswered adds the point itself, once this one has stopped.
       if (!signal.aborted) await requests.answer(asking, answerOf(added))
       if (!(added instanceof CommandError)) {
         this.#env.note(describe(added))
         if (added.unmatched.length > 0) warn(unmatchedWarning(added.unmatched))
-        if (PACE * added.durationMs > everyMs) warn(delayWarning(added))
+        if (added.slowed.length > 0) warn(paceWarning(added.slowed))
       } else if (added instanceof OtherCluster) throw added
       else if (!signal.aborted) warn(added.message)
       earlierWarnings = warnings
-      // An attempt that has failed may have spent `retryMs` on waiting, which costs the nodes nothing.
-      const busyMs = added instanceof CommandError ? elapsedMs - retryMs : added.durationMs
-      const pauseMs = Math.max(PAUSE_MS_MIN, everyMs - elapsedMs, (PACE - 1) * busyMs)
-      await rest(pauseMs, requests, signal)
+      await rest(Math.max(PAUSE_MS_MIN, everyMs - elapsedMs), requests, signal)
     }
   }
 
-  async #add(env: Environment, signal: AbortSignal): Promise<AddedPoint> {
+  async #add(demand: Demand, env: Environment, signal: AbortSignal): Promise<AddedPoint> {
     const archive = this.#archive
     const { names } = this.#options
     await using connection = await env.connect()
@@ -189,14 +201,27 @@ export class Archiver implements AsyncDisposable {
     signal.addEventListener('abort', abort)
     try {
       if (signal.aborted) abort()
-      return await addPoint({ archive, names, retention: this.#retention, connection, env })
+      return await addPoint({
+        ...demand,
+        archive,
+        files: this.#files,
+        names,
+        retention: this.#retention,
+        connection,
+        env,
+      })
     } catch (error) {
-      if (error instanceof BrokenInput) throw new CommandError(`no point was added: ${escapeText(error.message)}`)
+      if (error instanceof BrokenInput) {
+        // The next point checks the files again, and is a full backup if one is damaged.
+        await this.#files.keepOnly([])
+        throw new CommandError(`no point was added: ${escapeText(error.message)}`)
+      }
       throw error instanceof CommandError
         ? new CommandError(`no point was added: ${error.message}`, error.status)
         : error
     } finally {
       signal.removeEventListener('abort', abort)
+      await this.#files.keepOnly(archive.points.at(-1)?.files ?? [])
       await this.#cleanUp()
     }
   }
@@ -207,6 +232,7 @@ export class Archiver implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    await this.#files[Symbol.asyncDispose]()
     await this.#lock[Symbol.asyncDispose]()
   }
 }
@@ -230,13 +256,26 @@ function unmatchedWarning(names: readonly string[]): string {
 
 function describe({ point, bytes }: Pick<AddedPoint, 'point' | 'bytes'>): string {
   const { changed, deleted } = rowOf(point)
-  return `the point of ${point.startedAt} has ${changed} changed and ${counted(deleted, 'deleted key')}: ${counted(bytes, 'byte')} in ${nameOf(point)}`
+  const stalest = stalestOf(point)
+  const repeats = stalest
+    ? `; it repeats ${counted(point.readings?.length ?? 0, 'bucket')}, and the stalest is ${quote(stalest.bucket)} from ${stalest.startedAt}`
+    : ''
+  return `the point of ${point.startedAt} has ${changed} changed and ${counted(deleted, 'deleted key')}: ${counted(bytes, 'byte')} in ${nameOf(point)}${repeats}`
 }
 
-function delayWarning({ withoutFeed }: AddedPoint): string {
-  const cause = "the next point is delayed, so that the archive takes at most a tenth of the nodes' time"
+/** The repeated bucket whose reading is the oldest. Only a point of 0.12.0 needs the other `points` for that. */
+function stalestOf(point: Point, points: readonly Point[] = []): { bucket: string; startedAt: string } | undefined {
+  const repeated = point.repeats.filter((bucket) => covers(point, bucket))
+  const readings = point.readings ?? repeated.map((bucket) => ({ bucket, ...readingOf(points, point, bucket) }))
+  return readings.toSorted((a, b) => Date.parse(a.startedAt) - Date.parse(b.startedAt))[0]
+}
+
+function paceWarning(slowed: readonly SlowedBucket[]): string {
+  const names = slowed.map(({ name }) => name).sort()
+  const withoutFeed = slowed.filter(({ lacksFeed }) => lacksFeed).map(({ name }) => name)
+  // A rounded time keeps the warning the same from one point to the next.
+  const longest = spanOf(1000 * 2 ** Math.ceil(Math.log2(Math.max(1, (slowed[0]?.intervalMs ?? 0) / 1000))))
+  const cause = `the readings of ${listOf(names)} are delayed by up to ${longest}, so that the archive takes about a tenth of a node's time`
   if (withoutFeed.length === 0) return cause
-  const names = withoutFeed.slice(0, NAMES_SHOWN_MAX).map(quote).join(', ')
-  const more = withoutFeed.length > NAMES_SHOWN_MAX ? ` and ${withoutFeed.length - NAMES_SHOWN_MAX} more` : ''
-  return `${cause}; each point reads all keys of ${names}${more}, until "quorate bucket NAME changesSeconds=6h" gives them a feed`
+  return `${cause}; each reading lists all keys of ${listOf(withoutFeed.sort())}, until "quorate bucket NAME changesSeconds=6h" gives them a feed`
 }

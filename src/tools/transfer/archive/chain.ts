@@ -5,11 +5,11 @@ import { open } from '../../../server/io/open-file.ts'
 import { reasonOf } from '../../../server/io/system-error.ts'
 import { CommandError } from '../../command/exit-status.ts'
 import { escapeText } from '../../command/text.ts'
-import { BackupFile, bucketLine, headerLine, type OnProgress } from '../backup-format.ts'
+import { BackupFile, bucketLine, extentsOf, headerLine, type OnProgress } from '../backup-format.ts'
 import { type BucketEntry, isCache } from '../buckets.ts'
 import { type Base, BaseReader } from '../differential/base.ts'
 import { isGone, type KeyPosition } from '../differential/lines.ts'
-import { BatchCursor, type LineCursor, mergeLines } from '../differential/merge-lines.ts'
+import { type LineCursor, mergeLines } from '../differential/merge-lines.ts'
 import type { Archive, PointFile } from './points.ts'
 
 export interface Layer extends Base {
@@ -44,8 +44,6 @@ export class BrokenChain extends CommandError {
   }
 }
 
-const CHUNK_BYTES = 64 * 1024
-
 /** Opens the files and checks their checksums. `cleanUp` closes them. */
 export async function openChain(
   archive: Archive,
@@ -60,7 +58,13 @@ export async function openChain(
       const backup = new BackupFile(handle, (await handle.stat()).size)
       if ((await backup.checkDigest(() => {})) !== sha256) throw new Error('another file has taken its place')
       const header = await backup.header()
-      chain.push({ file, backup, header, buckets: new Map(header.buckets.map((bucket) => [bucket.name, bucket])) })
+      chain.push({
+        file,
+        backup,
+        header,
+        extents: extentsOf(header),
+        buckets: new Map(header.buckets.map((bucket) => [bucket.name, bucket])),
+      })
     } catch (error) {
       throw new BrokenChain(name, `${archive.quoted(name)} cannot be used: ${escapeText(reasonOf(error))}`)
     }
@@ -89,30 +93,6 @@ async function* textOf(chain: Chain, onProgress: OnProgress): AsyncGenerator<Buf
     yield Buffer.from(bucketLine(name))
     for await (const lines of reader.linesOf(name)) yield Buffer.concat(lines.filter(isRecord))
   }
-}
-
-/** Joins the lines into chunks that are worth a write. */
-export async function* chunksOf(entries: AsyncIterable<Entry>): AsyncGenerator<Buffer, void> {
-  const chunk: Buffer[] = []
-  let chunkBytes = 0
-  for await (const { line } of entries) {
-    chunk.push(line)
-    chunkBytes += line.length
-    if (chunkBytes < CHUNK_BYTES) continue
-    chunkBytes = 0
-    yield Buffer.concat(chunk.splice(0))
-  }
-  if (chunk.length > 0) yield Buffer.concat(chunk)
-}
-
-/** Yields the newest entry of each key, where the entries in `newer` lie above the layers of `older`. */
-export async function* overlay(
-  newer: readonly Entry[],
-  older: ChainReader,
-  bucket: string,
-): AsyncGenerator<Entry, void> {
-  const cursors = [BatchCursor.of(newer.map(({ line }) => line)), ...(await older.cursorsAt(bucket))]
-  for await (const rows of mergeLines(bucket, cursors)) for (const row of rows) yield row
 }
 
 /** Reads one bucket at a time. That is fastest in the order of the files. */
@@ -144,8 +124,8 @@ export class ChainReader implements AsyncDisposable {
   }
 
   /** Yields the same lines as `linesOf`, one at a time. */
-  entriesOf(bucket: string): AsyncGenerator<Entry, void> {
-    return overlay([], this, bucket)
+  async *entriesOf(bucket: string): AsyncGenerator<Entry, void> {
+    for await (const rows of mergeLines(bucket, await this.cursorsAt(bucket))) yield* rows
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

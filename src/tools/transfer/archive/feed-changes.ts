@@ -3,6 +3,7 @@
 import { feedRequest } from '../../../clients/client/transport/http.ts'
 import { lineOf, type Value } from '../../../support/export-record.ts'
 import { expectJson, problemIn } from '../../command/answers.ts'
+import { asResult, CommandError } from '../../command/exit-status.ts'
 import { BODY } from '../../command/bodies.ts'
 import { PAGE_KEYS_MAX, readResults } from '../bucket-reader.ts'
 import { lookUpBucket } from '../buckets.ts'
@@ -10,7 +11,6 @@ import type { ClusterConnection } from '../cluster-connection.ts'
 import { goneLine, positionOf, precedes } from '../differential/lines.ts'
 import { valuesIn } from '../key-store.ts'
 import type { Entry } from './chain.ts'
-import type { Cursors } from './points.ts'
 
 export interface FeedChanges {
   readonly cursor: string
@@ -18,6 +18,11 @@ export interface FeedChanges {
   readonly entries: readonly Entry[] | null
 }
 
+/** The feed has failed for another reason than its cursor, such as too many readers. */
+export class FeedRefused extends CommandError {}
+
+/** A listing can take a feed's place, so its refusal is not retried for longer. */
+const RETRY_MS_MAX = 2000
 /** The changes are sorted in memory. Beyond these limits, a comparison of all keys finds them instead. */
 const KEYS_MAX = 100_000
 const CHARACTERS_MAX = 32 * 1024 * 1024
@@ -74,25 +79,27 @@ export async function readFeed(
  * A listing can have writes from after its bucket's cursor, and a rollback that undoes only those does not expire that
  * cursor. So a *witness* follows it after a space: a cursor from after the listing, which must not have expired either.
  */
-export async function afterListings(
+export async function afterListing(
   connection: ClusterConnection,
-  all: Cursors,
-  followed: Set<string>,
-): Promise<Cursors> {
-  const checked = new Map(all)
-  for (const [bucket, cursor] of all.entries().filter(([name]) => !followed.has(name))) {
-    const page = await readPage(connection, bucket, cursor, 1)
-    const isIdle = page?.more === false && page.changes.length === 0 && page.lost === undefined
-    if (page === null) checked.delete(bucket)
-    else checked.set(bucket, isIdle ? page.cursor : `${cursor} ${page.cursor}`)
-  }
-  return checked
+  bucket: string,
+  cursor: string,
+): Promise<string | undefined> {
+  const page = await readPage(connection, bucket, cursor, 1).catch(asResult(FeedRefused))
+  if (page === null || page instanceof FeedRefused) return undefined
+  const isIdle = !page.more && page.changes.length === 0 && page.lost === undefined
+  return isIdle ? page.cursor : `${cursor} ${page.cursor}`
 }
 
 async function readPage(connection: ClusterConnection, bucket: string, cursor: string | undefined, limit: number) {
   const path = `/v1/changes/${encodeURIComponent(bucket)}?skipLost=true`
-  const answer = await connection.ask(feedRequest(path, { cursor, limit }, 0))
-  return CANNOT_CONTINUE.includes(problemIn(answer)?.code) ? null : expectJson(answer, BODY.changes)
+  const retryMs = Math.min(connection.retryMs, RETRY_MS_MAX)
+  try {
+    const answer = await connection.ask(feedRequest(path, { cursor, limit }, 0), retryMs)
+    return CANNOT_CONTINUE.includes(problemIn(answer)?.code) ? null : expectJson(answer, BODY.changes)
+  } catch (error) {
+    connection.signal.throwIfAborted()
+    throw error instanceof CommandError ? new FeedRefused(error.message) : error
+  }
 }
 
 function inListingOrder(bucket: string, lines: ReadonlyMap<string, string>): Entry[] {

@@ -54,7 +54,7 @@ async function stretchesOf(
   const found = await findStretches(archive, options, cleanUp).catch(asResult(NoLaterPoint))
   if (!(found instanceof NoLaterPoint)) return found
   if (options.to > Date.now()) throw found
-  const point = await pointOrLock(path, env).catch(asResult(UsageError))
+  const point = await pointOrLock(path, options.bucket, env).catch(asResult(UsageError))
   if (typeof point === 'string') {
     const later = await Archive.open(path)
     // The running archive may be on a machine whose clock is behind.

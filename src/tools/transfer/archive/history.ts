@@ -5,7 +5,7 @@ import { chooses } from '../bucket-patterns.ts'
 import { keyOf } from '../differential/lines.ts'
 import type { Warn } from '../environment.ts'
 import { BrokenChain, ChainReader, holdsBucket, isRecord, openChain } from './chain.ts'
-import { type Archive, covers, isDaily, nameOf, type Point, type PointFile } from './points.ts'
+import { type Archive, covers, isDaily, nameOf, type Point, type PointFile, readingOf } from './points.ts'
 
 /** In milliseconds. */
 export interface TimeRange {
@@ -16,6 +16,8 @@ export interface TimeRange {
 export interface PointRow extends Pick<Point, 'startedAt' | 'endedAt' | 'repeats' | 'isComplete'> {
   readonly file: string
   readonly isDaily: boolean
+  /** Those of `repeats` of which the point has no keys. */
+  readonly leftOut?: readonly string[]
   readonly changed: number
   readonly deleted: number
 }
@@ -41,6 +43,7 @@ export async function hasBucket(archive: Archive, name: string): Promise<boolean
     ...sizes.filter(({ keys }) => keys > 0),
   ]
   if (archive.points.some((point) => withKeys(point).some(({ bucket }) => chooses([name], bucket)))) return true
+  if (archive.points.some(({ repeats }) => repeats.some((bucket) => chooses([name], bucket)))) return true
   for (const point of archive.points.toReversed())
     if ((await archive.bucketsOf(point)).some((bucket) => bucket.configured && chooses([name], bucket.name)))
       return true
@@ -49,16 +52,29 @@ export async function hasBucket(archive: Archive, name: string): Promise<boolean
 
 /** Whether the point may have a bucket that the name or pattern matches. */
 export function mayHave(point: Point, name: string): boolean {
-  return covers(point, name) || point.names.some((one) => chooses([name], one))
+  return covers(point, name) || point.repeats.includes(name) || point.names.some((one) => chooses([name], one))
 }
 
 /** With a name or pattern, it counts only the keys of those buckets. */
 export function rowOf(point: Point, bucket?: string): PointRow {
-  const { startedAt, endedAt, repeats, isComplete } = point
-  const changes = point.changes.filter((one) => covers(point, one.bucket) && chooses([bucket ?? '*'], one.bucket))
+  const { startedAt, endedAt, isComplete } = point
+  const isChosen = (name: string): boolean => chooses([bucket ?? '*'], name)
+  const repeats = point.repeats.filter(isChosen)
+  const leftOut = point.leftOut?.filter(isChosen) ?? []
+  const changes = point.changes.filter((one) => covers(point, one.bucket) && isChosen(one.bucket))
   const changed = changes.reduce((sum, one) => sum + one.changed, 0)
   const deleted = changes.reduce((sum, one) => sum + one.deleted, 0)
-  return { startedAt, endedAt, changed, deleted, file: nameOf(point), isDaily: isDaily(point), repeats, isComplete }
+  return {
+    startedAt,
+    endedAt,
+    changed,
+    deleted,
+    file: nameOf(point),
+    isDaily: isDaily(point),
+    repeats,
+    ...(leftOut.length > 0 && { leftOut }),
+    isComplete,
+  }
 }
 
 /** Reads each file once. It leaves out the points that were dropped or need a damaged file, and warns of that file. */
@@ -88,14 +104,14 @@ export async function statesOf(
   }
   const states: KeyState[] = []
   const reported = new Set<BrokenChain>()
-  for (const point of points.slice()) {
+  for (const point of points.filter((one) => covers(one, bucket))) {
     const line = await lineIn(point)
     if (line instanceof BrokenChain && !reported.has(line) && !(await archive.forgetIfDropped(point))) {
       reported.add(line)
       warn(line.message)
     }
     if (line instanceof BrokenChain || line === states.at(-1)?.line) continue
-    states.push({ startedAt: point.startedAt, endedAt: point.endedAt, line })
+    states.push({ ...readingOf(archive.points, point, bucket), line })
   }
   return states
 }

@@ -6,7 +6,8 @@
 
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, quote } from '../../command/text.ts'
-import type { BackupFile } from '../backup-format.ts'
+import type { BackupFile, BackupHeader } from '../backup-format.ts'
+import { chooses } from '../bucket-patterns.ts'
 import { effectOfRefusal } from '../restore/contents.ts'
 import type { Request } from '../restore/options.ts'
 import { backupOf, BrokenChain, openChain } from './chain.ts'
@@ -83,6 +84,18 @@ export function checkAges({ point, points }: OpenPoint, buckets: readonly string
     )
 }
 
+/** A daily file that is restored by itself has only its header to tell of its repeats. */
+export function warnOfRepeats({ repeats = [] }: BackupHeader, buckets: readonly string[], env: Request['env']): void {
+  const chosen = repeats.filter(({ bucket }) => buckets.includes(bucket))
+  for (const [startedAt, some] of Map.groupBy(chosen, (one) => one.startedAt))
+    env.warn(`the backup repeats ${listOf(some.map(({ bucket }) => bucket))} from ${withAge(startedAt)}`)
+}
+
+export function warnOfLeftOut({ leftOut = [] }: BackupHeader, { options, env }: Request): void {
+  const wanted = leftOut.filter((bucket) => chooses(options.bucket ?? ['*'], bucket))
+  if (wanted.length > 0) env.warn(`the point lacks ${listOf(wanted)}, which could not be read at its time`)
+}
+
 function hasEndedAt(point: Point, timeMs: number): boolean {
   return Date.parse(point.endedAt) === timeMs
 }
@@ -93,12 +106,12 @@ function withAge(time: string): string {
 }
 
 /** Takes the largest unit of which there are at least two. */
-function spanOf(ms: number): string {
+export function spanOf(ms: number): string {
   const [unit, unitMs] = UNITS.find(([, size]) => ms >= 2 * size) ?? ['second', 1000]
   return counted(Math.round(ms / unitMs), unit)
 }
 
-function listOf(buckets: readonly string[]): string {
+export function listOf(buckets: readonly string[]): string {
   const named = buckets.slice(0, NAMED_MAX).map(quote).join(', ')
   return buckets.length > NAMED_MAX ? `${named} and ${counted(buckets.length - NAMED_MAX, 'other bucket')}` : named
 }

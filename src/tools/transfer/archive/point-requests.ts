@@ -31,12 +31,17 @@ const SILENT_MS_MAX = 600_000
 const PARTIAL_POINT = /^\d.*\.partial$/
 
 /**
- * Returns the name of a point that the running archive has begun after this call. If none is running, or it stops
- * meanwhile, the result is the archive's lock instead.
+ * Returns the name of a point that the running archive has begun after this call, and for which it has tried to read the
+ * buckets that `afresh` matches. If none is running, or it stops meanwhile, the result is the archive's lock instead.
  */
-export async function pointOrLock(path: string, env: Notes, signal?: AbortSignal): Promise<string | AsyncDisposable> {
+export async function pointOrLock(
+  path: string,
+  afresh: readonly string[],
+  env: Notes,
+  signal?: AbortSignal,
+): Promise<string | AsyncDisposable> {
   const note = `waiting for a point from the "quorate archive" that is running in ${quote(path)}`
-  const result = await answerOrLock(path, note, env, signal)
+  const result = await answerOrLock(path, afresh, note, env, signal)
   if (typeof result !== 'string') return result
   const answer = jsonObject(parseJson(result))
   const point = textAt(answer, 'point')
@@ -47,7 +52,7 @@ export async function pointOrLock(path: string, env: Notes, signal?: AbortSignal
 
 /** Waits for a command that holds the lock for a single point. A running archive differs from that by answering. */
 export async function lockUnlessRunning(path: string, env: Notes, signal?: AbortSignal): Promise<AsyncDisposable> {
-  const result = await answerOrLock(path, `waiting for the command that has locked ${quote(path)}`, env, signal)
+  const result = await answerOrLock(path, [], `waiting for the command that has locked ${quote(path)}`, env, signal)
   if (typeof result !== 'string') return result
   throw new CommandError(`another "quorate archive" is adding points to ${quote(path)}`)
 }
@@ -55,6 +60,7 @@ export async function lockUnlessRunning(path: string, env: Notes, signal?: Abort
 /** The text of the answer is empty if the archive could not write it. */
 async function answerOrLock(
   path: string,
+  afresh: readonly string[],
   note: string,
   env: Notes,
   signal: AbortSignal | undefined,
@@ -65,7 +71,9 @@ async function answerOrLock(
   const file = join(path, FOLDER, id)
   await using cleanUp = new AsyncDisposableStack()
   for (const suffix of [REQUEST, ANSWER]) cleanUp.defer(() => remove(path, id + suffix).catch(() => {}))
-  await writeRequest(path, id).catch((error: unknown) => Promise.reject(unwritableFile(file, error, EXIT.failed)))
+  await writeRequest(path, id, afresh).catch((error: unknown) =>
+    Promise.reject(unwritableFile(file, error, EXIT.failed)),
+  )
   env.note(note)
   let workingAt = performance.now()
   let hasAdvised = false
@@ -93,11 +101,11 @@ function silence(path: string, duration: string): string {
   return `another "quorate archive" has locked ${quote(path)}, but has begun no point for ${duration}; if it is frozen or older than 0.13.0, restart it with this version, and otherwise see its log`
 }
 
-function writeRequest(path: string, id: string): Promise<void> {
+function writeRequest(path: string, id: string, buckets: readonly string[]): Promise<void> {
   return asOwnerOf(path, async (base) => {
     const file = join(base, FOLDER, id)
     await mkdir(join(base, FOLDER), { recursive: true })
-    await writeFile(file, '{}')
+    await writeFile(file, JSON.stringify({ buckets }))
     await rename(file, file + REQUEST)
   })
 }
@@ -122,6 +130,17 @@ export class PointRequests {
   async waiting(): Promise<string[]> {
     const ids = (await this.#list(REQUEST)).map((name) => name.slice(0, -REQUEST.length))
     return ids.filter((id) => !this.#stuck.has(id))
+  }
+
+  /** The names and patterns of the buckets that these requests need. One that cannot be read needs all. */
+  async bucketsOf(ids: readonly string[]): Promise<string[]> {
+    const all: string[] = []
+    for (const id of ids) {
+      const text = await readFile(join(this.#folder, id + REQUEST), 'utf8').catch(() => '')
+      const buckets = jsonObject(parseJson(text)).get('buckets')
+      all.push(...(Array.isArray(buckets) ? buckets.map(String) : ['*']))
+    }
+    return all
   }
 
   /** The point must have begun after `waiting` returned the ids. */

@@ -14,6 +14,7 @@ import { outlineOfFile } from '../backup-format.ts'
 import { chooses } from '../bucket-patterns.ts'
 import type { BucketEntry } from '../buckets.ts'
 import type { Warn } from '../environment.ts'
+import type { Turn, Turns } from './pace.ts'
 import { OWNER_ADVICE, writeOwnedFile } from './owner.ts'
 import type { ClockReading } from './archive-clock.ts'
 
@@ -22,8 +23,8 @@ export interface PointFile {
   readonly sha256: string
   /** A difference of level L stands for 16^L points. */
   readonly level: number
-  /** The file has no change of an atomic bucket, because there was no snapshot. */
-  readonly isRepeat: boolean
+  /** Only in a point of 0.12.0: the file has no change of an atomic bucket, because there was no snapshot. */
+  readonly isRepeat?: boolean
 }
 
 export interface Retention {
@@ -67,10 +68,16 @@ export interface Point extends ClockReading {
   readonly files: readonly [PointFile, ...PointFile[]]
   /** The buckets that differ from the point before. */
   readonly changes: readonly BucketChanges[]
-  /** The atomic buckets that are as in the point before, because there was no snapshot. */
+  /** The buckets that were not read, because they failed or their turn had not come. They are as in the point before. */
   readonly repeats: readonly string[]
+  /** When the repeated buckets were read. Absent in a point of 0.12.0. */
+  readonly readings?: readonly (Reading & { readonly bucket: string })[]
+  /** Those of `repeats` that the point before did not have. The point says nothing about their keys. */
+  readonly leftOut?: readonly string[]
   /** False if keys were unreadable, or the cluster had a loss. */
   readonly isComplete: boolean
+  /** The buckets of an incomplete point that lack no key. */
+  readonly intact?: readonly string[]
   /** Only a daily point has these. */
   readonly sizes: readonly BucketSize[]
   /** Only a daily point has these. Those of the newest one apply. */
@@ -81,12 +88,19 @@ export interface Point extends ClockReading {
 
 export type Reading = Pick<Point, 'startedAt' | 'endedAt'>
 
-/** By bucket, a cursor of its feed. The point has every change before it. See also `afterListings`. */
+/** By bucket, a cursor of its feed. The point has every change before it. See also `afterListing`. */
 export type Cursors = ReadonlyMap<string, string>
+
+/** What only the next point needs of a description. */
+export interface Bookmarks {
+  readonly cursors: Cursors
+  readonly turns: Turns
+}
 
 interface Description extends Point {
   readonly quorateArchive: number
   readonly cursors: readonly (readonly [bucket: string, cursor: string])[]
+  readonly turns?: readonly (readonly [bucket: string, turn: Turn])[]
 }
 
 const FORMAT = 1
@@ -102,13 +116,21 @@ export function nameOf(point: Point): string {
 }
 
 /** Whether the point would have the bucket if it existed then. For a pattern, that must hold for all its buckets. */
-export function covers({ names, hasPatterns }: Point, bucket: string): boolean {
+export function covers({ names, hasPatterns, leftOut }: Point, bucket: string): boolean {
+  if (leftOut?.includes(bucket)) return false
   return names.length === 0 || (hasPatterns ? chooses(names, bucket) : names.includes(bucket))
+}
+
+/** Whether the point has every key that the bucket had when it was read. */
+export function isIntact({ isComplete, intact }: Point, bucket: string): boolean {
+  return isComplete || intact?.includes(bucket) === true
 }
 
 /** When the state that `point` has of a bucket was read. That is before the point's own time if it repeats the bucket. */
 export function readingOf(points: readonly Point[], point: Point, bucket: string): Reading {
   if (!point.repeats.includes(bucket)) return { startedAt: point.startedAt, endedAt: point.endedAt }
+  const recorded = point.readings?.find((one) => one.bucket === bucket)
+  if (recorded !== undefined) return { startedAt: recorded.startedAt, endedAt: recorded.endedAt }
   const reader = points
     .slice(0, points.indexOf(point))
     .findLast((one) => covers(one, bucket) && !one.repeats.includes(bucket))
@@ -196,14 +218,15 @@ export class Archive {
   }
 
   /** None if the point's description cannot be read. */
-  async cursorsOf(name: string): Promise<Cursors> {
-    return new Map((await this.#read(name).catch(() => null))?.cursors)
+  async bookmarksOf(name: string): Promise<Bookmarks> {
+    const description = await this.#read(name).catch(() => null)
+    return { cursors: new Map(description?.cursors), turns: new Map(description?.turns) }
   }
 
   /** Must precede the rename of the point's file. */
-  async writeDescription(point: Point, cursors: Cursors): Promise<void> {
+  async writeDescription(point: Point, { cursors, turns }: Bookmarks): Promise<void> {
     const path = this.pathOf(nameOf(point) + DESCRIPTION)
-    const description: Description = { quorateArchive: FORMAT, ...point, cursors: [...cursors] }
+    const description: Description = { quorateArchive: FORMAT, ...point, cursors: [...cursors], turns: [...turns] }
     try {
       await writeOwnedFile(this.path, nameOf(point) + DESCRIPTION, gzipSync(JSON.stringify(description)))
     } catch (error) {
@@ -278,7 +301,7 @@ export class Archive {
       return `${subject} ${isMissing ? 'is missing' : `cannot be read: ${escapeText(reasonOf(error))}${advice}`}`
     })
     if (typeof description === 'string') return description
-    const { quorateArchive, cursors: _cursors, ...point } = description
+    const { quorateArchive, cursors: _cursors, turns: _turns, ...point } = description
     if (quorateArchive === FORMAT) return point
     throw new CommandError(
       `${subject} has format ${Number(quorateArchive)}, and this version of quorate reads format ${FORMAT}; use a newer one`,

@@ -18,25 +18,17 @@ export function placementAfter(points: readonly Point[], nowMs: number): Placeme
   const previous = points.at(-1)
   const today = new Date(nowMs).toISOString().slice(0, 'YYYY-MM-DD'.length)
   if (previous === undefined || points.findLast(isDaily)?.startedAt.startsWith(today) !== true) return FULL
-  return placementOn(previous.files, previous.files.at(-1))
-}
-
-/** A point without a snapshot needs a base that has every change of the atomic buckets so far. */
-export function placementOfRepeat({ files }: Point): Placement {
-  return placementOn(
-    files,
-    files.find(({ isRepeat }) => !isRepeat),
-  )
+  return placementOn(previous.files)
 }
 
 /**
- * The files above `floor` are the digits of a counter: a point that would be the sixteenth of its level differs from the
+ * The files above the full backup are the digits of a counter: a point that would be the sixteenth of its level differs from the
  * point before those, and has the next level.
  */
-function placementOn(files: readonly PointFile[], floor: PointFile | undefined): Placement {
+function placementOn(files: readonly PointFile[]): Placement {
   let base = files
   for (let level = 0; ; level++) {
-    const count = base.findIndex((file) => file.level > level || file === floor)
+    const count = base.findIndex((file) => file.level > level || file === files.at(-1))
     if (count < DIFFERENCES_PER_LEVEL) return { base, level }
     base = base.slice(count)
   }

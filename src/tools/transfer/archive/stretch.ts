@@ -7,7 +7,7 @@ import { quote } from '../../command/text.ts'
 import { bucketsToWrite, isPattern } from '../bucket-patterns.ts'
 import type { BucketEntry } from '../buckets.ts'
 import { BrokenChain, type Chain, ChainReader, isRecord, openChain } from './chain.ts'
-import { type Archive, covers, lastEndedBy, nameOf, type Point } from './points.ts'
+import { type Archive, covers, isIntact, lastEndedBy, nameOf, type Point } from './points.ts'
 
 export interface StretchChoice {
   /** In milliseconds. */
@@ -104,13 +104,16 @@ async function bucketsNear(archive: Archive, choice: StretchChoice): Promise<str
     const buckets = await archive.bucketsOf(point)
     if (buckets.length === 0 && (await archive.forgetIfDropped(point))) throw new DroppedPoint()
     for (const { name } of buckets) names.add(name)
+    for (const name of point.leftOut ?? []) names.add(name)
   }
   return [...names].sort()
 }
 
 /** Only those points count that have the bucket as it was at their time. */
 function pointsOf(archive: Archive, bucket: string, choice: StretchChoice): [Point, Point] {
-  const usable = archive.points.filter((one) => one.isComplete && covers(one, bucket) && !one.repeats.includes(bucket))
+  const usable = archive.points.filter(
+    (one) => isIntact(one, bucket) && covers(one, bucket) && !one.repeats.includes(bucket),
+  )
   const which = usable.length < archive.points.length ? `that has all current keys of ${quote(bucket)} ` : ''
   return pointsAround(archive, usable, choice, which)
 }

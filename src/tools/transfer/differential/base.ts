@@ -2,7 +2,7 @@
 
 import { jsonObject, parseJson, textAt } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
-import type { BackupFile, BackupHeader, OnProgress } from '../backup-format.ts'
+import type { BackupFile, BackupHeader, Extent, OnProgress } from '../backup-format.ts'
 import { BrokenInput } from '../input/item.ts'
 import { keyOf, type KeyPosition, positionOf, precedes, type Section, sectionsOf } from './lines.ts'
 import type { LineCursor } from './merge-lines.ts'
@@ -12,6 +12,8 @@ export interface Base {
   readonly file: string
   readonly backup: BackupFile
   readonly header: BackupHeader
+  /** Where the buckets lie, if that is known and the file is as it was written. */
+  readonly extents?: ReadonlyMap<string, Extent>
 }
 
 /**
@@ -56,6 +58,8 @@ export class BaseReader implements LineCursor, AsyncDisposable {
   readonly #buckets: ReadonlySet<string>
   /** The buckets whose start `#sections` has passed. */
   readonly #passed = new Set<string>()
+  /** The part of the file that `#sections` reads. Undefined for all of it. */
+  #extent: Extent | undefined
   #sections: AsyncGenerator<Section, void> | null = null
   /** The section that was read to find the end of the previous bucket. */
   #ahead: Section | null = null
@@ -72,7 +76,9 @@ export class BaseReader implements LineCursor, AsyncDisposable {
 
   /** Moves to the start of a bucket, which is empty if the base lacks it. Going back reads the file again. */
   async seek(bucket: string): Promise<void> {
-    if (this.#passed.has(bucket)) await this.#rewind()
+    const extent = this.#base.extents?.get(bucket) ?? this.#extent
+    if (this.#passed.has(bucket) || extent !== this.#extent) await this.#rewind()
+    this.#extent = extent
     this.#bucket = this.#buckets.has(bucket) ? bucket : null
     this.#lines = []
   }
@@ -104,7 +110,10 @@ export class BaseReader implements LineCursor, AsyncDisposable {
   }
 
   async #read(): Promise<Section | null> {
-    this.#sections ??= sectionsOf(this.#base.backup.text(this.#onProgress))
+    const { backup } = this.#base
+    this.#sections ??= sectionsOf(
+      this.#extent ? backup.textIn(this.#extent, this.#onProgress) : backup.text(this.#onProgress),
+    )
     try {
       return (await this.#sections.next()).value ?? null
     } catch (error) {

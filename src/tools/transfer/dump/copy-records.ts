@@ -29,12 +29,6 @@ async function copyBucket(run: DumpRun, position: Position, bucket: string, prog
   const write = async (lines: string | Buffer): Promise<void> => {
     if (lines.length > 0) await output.write(await layout.encode(lines))
   }
-  const known = await layout.knownLines?.(bucket, position, run.connection)
-  if (known) {
-    await write(layout.bucketLine(bucket))
-    for await (const lines of known) await write(lines)
-    return await endPage(run, position, null)
-  }
   const sink = await layout.openSink(write, position, run.connection)
   // The bucket's line is written only once the first page has arrived. Otherwise a pipe that loses its snapshot before
   // that page would get the line twice.

@@ -14,9 +14,6 @@ import { DifferenceSink } from './difference-sink.ts'
 import type { Position } from './position.ts'
 import { allRecords, type RecordSink, type WriteLines } from './record-sink.ts'
 
-/** Whole lines, in chunks. */
-export type KnownLines = AsyncIterable<Buffer> | Iterable<Buffer>
-
 export interface Layout {
   readonly command: 'export' | 'backup'
   readonly prefix: string
@@ -32,8 +29,6 @@ export interface Layout {
   head(connection: ClusterConnection, buckets: readonly BucketEntry[], position: Position): Promise<Buffer | null>
   /** What precedes the records of a bucket. */
   bucketLine(name: string): string
-  /** What the file has of a bucket, if that is known without a listing. Otherwise null. */
-  knownLines?(bucket: string, position: Position, connection: ClusterConnection): Promise<KnownLines | null>
   /** Opens the sink for the records of the bucket at `position`, from its cursor on. */
   openSink(write: WriteLines, position: Position, connection: ClusterConnection): Promise<RecordSink>
   encode(lines: string | Buffer): Promise<Buffer>
@@ -108,24 +103,32 @@ export function differentialLayout(
     ...full,
     base,
     job: (clusterId) => JSON.stringify(['differential backup', clusterId, names, base.reference.sha256]),
-    async list(connection) {
-      const listing = await full.list(connection)
-      if (!(listing.isPartial === true || connection.losses.hasDamage)) return listing
-      // An unconfigured bucket is listed only if it has keys, and all its keys may be unreadable. So the base's
-      // unconfigured buckets are added to the list.
-      const buckets = [...listing.buckets]
-      const listed = new Set(buckets.map(({ name }) => name))
-      for (const { name, configured } of base.header.buckets)
-        if (!configured && !listed.has(name) && (names.length === 0 || chooses(names, name)))
-          buckets.push({ name, configured, settings: (await lookUpBucket(connection, name)).settings })
-      return { ...listing, buckets }
-    },
+    list: async (connection) => await withUnlisted(connection, await full.list(connection), base.header.buckets, names),
     openSink: (write, position, connection) => new DifferenceSink(reader, write, position, connection).seek(),
   }
 }
 
+/**
+ * An unconfigured bucket is listed only if it has keys, and all its keys may be unreadable. If the cluster may have such
+ * a bucket, the unconfigured ones among the `earlier` buckets are added to the listing.
+ */
+export async function withUnlisted(
+  connection: ClusterConnection,
+  listing: Listing,
+  earlier: readonly BucketEntry[],
+  names: readonly string[],
+): Promise<Listing> {
+  if (!(listing.isPartial === true || connection.losses.hasDamage)) return listing
+  const buckets = [...listing.buckets]
+  const listed = new Set(buckets.map(({ name }) => name))
+  for (const { name, configured } of earlier)
+    if (!configured && !listed.has(name) && (names.length === 0 || chooses(names, name)))
+      buckets.push({ name, configured, settings: (await lookUpBucket(connection, name)).settings })
+  return { ...listing, buckets }
+}
+
 /** A bucket that is named in full is listed even if it has neither keys nor settings. */
-async function chosenBuckets(
+export async function chosenBuckets(
   connection: ClusterConnection,
   names: readonly string[],
   isSalvage: boolean,
@@ -142,7 +145,10 @@ async function chosenBuckets(
   return { ...listing, buckets }
 }
 
-async function endBackup(output: Output, position: Position): Promise<string> {
+export async function endBackup(
+  output: Output,
+  position: Pick<Position, 'isSalvaged' | 'isPartial' | 'lost' | 'mayLackKeys' | 'snapshot'>,
+): Promise<string> {
   const { isSalvaged = false, isPartial = false, lost = 0, mayLackKeys = false } = position
   const leftSnapshot = position.snapshot.type === 'abandoned'
   if (isSalvaged || isPartial || lost > 0 || leftSnapshot || mayLackKeys)

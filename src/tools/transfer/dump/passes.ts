@@ -9,12 +9,14 @@ import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, quote } from '../../command/text.ts'
 import { NO_SNAPSHOT, SALVAGED } from '../backup-format.ts'
 import { isAtomicEntry, type Listing, lookUpBucket } from '../buckets.ts'
+import type { ClusterConnection } from '../cluster-connection.ts'
 import { copyRecords } from './copy-records.ts'
+import type { Layout } from './layout.ts'
 import type { Position, SnapshotState } from './position.ts'
 import { isSalvage, type DumpRun, type SnapshotPolicy } from './run.ts'
 
 /** The most snapshots that one run takes for a file. */
-const TRIES_MAX = 3
+export const TRIES_MAX: number = 3
 /** The pause after a refusal doubles between these bounds, because a request for a snapshot can hold up writes briefly. */
 const PAUSE_MS = { min: 500, max: 4000 }
 
@@ -30,13 +32,22 @@ export class NoSnapshot extends CommandError {
 
 /** Marks the position if a loss may have taken keys of the chosen buckets. */
 export async function noteLosses({ connection, layout }: DumpRun, position: Position): Promise<void> {
+  if (await isAffectedByLoss(connection, layout.names, position.buckets)) position.mayLackKeys = true
+}
+
+/** `names` are the values of `--bucket`, and `buckets` those that were listed for them. */
+export async function isAffectedByLoss(
+  connection: ClusterConnection,
+  names: readonly string[],
+  buckets: readonly string[],
+): Promise<boolean> {
   const { losses } = connection
-  if (!losses.hasAny) return
-  let isAffected = layout.names.length === 0
+  if (!losses.hasAny) return false
+  let isAffected = names.length === 0
   // A pattern looks up the default settings, which are those of an unconfigured bucket that has lost all its keys.
-  for (const name of new Set([...layout.names, ...position.buckets]))
+  for (const name of new Set([...names, ...buckets]))
     isAffected ||= losses.affect((await lookUpBucket(connection, name)).settings)
-  if (isAffected) position.mayLackKeys = true
+  return isAffected
 }
 
 /** Writes everything up to the end of the last bucket. */
@@ -122,6 +133,10 @@ async function begin(run: DumpRun, policy: SnapshotPolicy): Promise<Position> {
   return position
 }
 
+interface Planning extends Pick<DumpRun, 'connection' | 'keeper' | 'env'> {
+  readonly layout: Pick<Layout, 'command' | 'names' | 'list'>
+}
+
 interface Plan {
   /** A time before the listing and the snapshot, so that both have every write that was acknowledged before it. */
   readonly startedAt: string
@@ -130,7 +145,7 @@ interface Plan {
 }
 
 /** Lists the buckets and takes their snapshot. A retry lists them anew, because a change may have caused the refusal. */
-async function plan({ layout, connection, keeper, env }: DumpRun, policy: SnapshotPolicy): Promise<Plan> {
+export async function plan({ layout, connection, keeper, env }: Planning, policy: SnapshotPolicy): Promise<Plan> {
   let giveUpAt: number | undefined
   for (let retries = 0; ; retries++) {
     const startedAt = new Date().toISOString()

@@ -15,7 +15,11 @@ import type { Position } from './position.ts'
 export async function unreadableAmong(
   keys: readonly string[],
   bucket: string,
-  { isPartial = false, isSalvaged = false, mayLackKeys = false }: Position,
+  {
+    isPartial = false,
+    isSalvaged = false,
+    mayLackKeys = false,
+  }: Pick<Position, 'isPartial' | 'isSalvaged' | 'mayLackKeys'>,
   connection: ClusterConnection,
 ): Promise<ReadonlySet<string>> {
   const unreadable = new Set<string>()

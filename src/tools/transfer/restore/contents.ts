@@ -109,6 +109,8 @@ export function jsonOf(contents: BackupContents): object {
     snapshot,
     ...(snapshot && { snapshotAt: contents.header.snapshotAt }),
     ...(contents.header.base && { base: contents.header.base }),
+    ...(contents.header.repeats && { repeats: contents.header.repeats }),
+    ...(contents.header.leftOut && { leftOut: contents.header.leftOut }),
     ...(salvaged && { salvaged }),
     ...(partial && { partial }),
     ...(mayLackKeys && { mayLackKeys }),

@@ -6,7 +6,7 @@
 
 import { asResult } from '../../command/exit-status.ts'
 import { BrokenChain, ChainReader, holdsBucket, isRecord, openChain } from '../archive/chain.ts'
-import { type Archive, covers, nameOf, type Point } from '../archive/points.ts'
+import { type Archive, covers, isIntact, nameOf, type Point } from '../archive/points.ts'
 import { isUnchanged, linesOf, valuesIn } from '../archive/stretch-changes.ts'
 import type { Stretch } from '../archive/stretch.ts'
 import { goneLine } from '../differential/lines.ts'
@@ -22,6 +22,7 @@ interface Source {
   readonly point: Point
   /** If not, a key without a line is as in the point's base. */
   readonly isWhole: boolean
+  readonly isIntact: boolean
   readonly cursor: LineCursor
 }
 
@@ -61,7 +62,7 @@ export class LaterChanges {
     const name = nameOf(point)
     this.#newest = name
     if (!covers(point, bucket)) return null
-    if (point.isComplete) this.#examined.add(name)
+    if (isIntact(point, bucket)) this.#examined.add(name)
     const followsExamined = this.#examined.has(previous) && Number.parseInt(name) === Number.parseInt(previous) + 1
     if (followsExamined && point.changes.every((one) => one.bucket !== bucket)) return null
 
@@ -75,7 +76,12 @@ export class LaterChanges {
       return null
     }
     const isWhole = needsBase || !chain.every((layer) => holdsBucket(layer, bucket))
-    return { point, isWhole, cursor: new BatchCursor(cleanUp.use(new ChainReader(chain)).linesOf(bucket)) }
+    return {
+      point,
+      isWhole,
+      isIntact: isIntact(point, bucket),
+      cursor: new BatchCursor(cleanUp.use(new ChainReader(chain)).linesOf(bucket)),
+    }
   }
 
   async #compareWith(sources: readonly Source[]): Promise<void> {
@@ -99,9 +105,9 @@ async function* laterLinesOf(stretch: Stretch): AsyncGenerator<Buffer[], void> {
 }
 
 /** Whether a key's line in the source shows a change since `after`, its line in the stretch's later point. */
-function differs({ point, isWhole }: Source, line: Buffer | undefined, after: Buffer): boolean {
+function differs({ point, isWhole, isIntact }: Source, line: Buffer | undefined, after: Buffer): boolean {
   if (line === undefined ? !isWhole : after.equals(line)) return false
   // An incomplete point also lacks the keys that it could not read.
-  if (!point.isComplete && !isRecord(line)) return false
+  if (!isIntact && !isRecord(line)) return false
   return !isUnchanged(valuesIn(after), valuesIn(line), Date.parse(point.endedAt))
 }

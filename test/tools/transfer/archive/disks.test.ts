@@ -77,7 +77,7 @@ test.skipIf(!small.mounted)(
     }
     const options = { keepAllMs: undefined, keepMs: undefined, names: [] }
     await using archiver = await Archiver.open(directory, options, env as never)
-    await archiver.run({ everyMs: 1, retryMs: 30_000 }, stop.signal)
+    await archiver.run({ everyMs: 1 }, stop.signal)
     expect(pauses).toEqual([[saying('free in the file system'), Date.parse(first.startedAt), 3]])
     expect(archiver.lastPointMs).toBeGreaterThan(Date.parse(first.startedAt))
     expect((await cli('restore', '--verify')).stdout).toContain('1 key')

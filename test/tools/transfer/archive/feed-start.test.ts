@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { effectiveQuorum } from '../../../../src/core/quorum/level.ts'
 import { feedQuorumsOf } from '../../../../src/extensions/watch/feed-quorums.ts'
-import { startOfFeed } from '../../../../src/tools/transfer/archive/point-layout.ts'
+import { startOfFeed } from '../../../../src/tools/transfer/archive/bucket-reading.ts'
 import { bucketOf } from '../../../../src/tools/transfer/buckets.ts'
 
 test('the replicas of the cursor `now` overlap those of every listing that may follow it', () => {

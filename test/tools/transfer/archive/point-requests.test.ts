@@ -43,7 +43,7 @@ async function runningArchive({ url, directory }: ArchivedNode, names: readonly 
   } satisfies Partial<Environment>
   const archiver = await Archiver.open(directory, { keepAllMs: undefined, keepMs: undefined, names }, env as never)
   const stop = new AbortController()
-  const running = archiver.run({ everyMs: DAY_MS, retryMs: 0 }, stop.signal)
+  const running = archiver.run({ everyMs: DAY_MS }, stop.signal)
   await Promise.race([first.promise, running])
   return {
     failWith: (error: CommandError | null) => void (failure = error),

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Archiver } from '../../../../src/tools/transfer/archive/archiver.ts'
-import { Archive } from '../../../../src/tools/transfer/archive/points.ts'
+import { Archive, readingOf } from '../../../../src/tools/transfer/archive/points.ts'
 import { SnapshotKeeper } from '../../../../src/tools/transfer/dump/snapshot.ts'
 import { type Environment, NO_PROGRESS } from '../../../../src/tools/transfer/environment.ts'
 import { ClusterConnection } from '../../../../src/tools/transfer/cluster-connection.ts'
@@ -275,7 +275,10 @@ test('without a snapshot, a point repeats its atomic buckets and does not count 
   const take = vi.spyOn(SnapshotKeeper.prototype, 'take')
   onTestFinished(() => take.mockRestore())
   take.mockResolvedValueOnce({ type: 'refused', reason: 'a join', mayPass: false })
-  expect(await cli('archive', '--once')).toMatchObject({ status: 4, stderr: saying('repeats the atomic buckets') })
+  expect(await cli('archive', '--once')).toMatchObject({
+    status: 4,
+    stderr: saying('"accounts" cannot be read, so the point repeats it'),
+  })
   const contents = await contentsOf(directory, -1)
   expect([contents.get('accounts')?.get('ada'), contents.get('prices')?.get('tea')]).toMatchObject([
     { text: '1' },
@@ -303,10 +306,10 @@ test('a running archive keeps a second one out, and names the buckets without a 
     startProgress: async () => NO_PROGRESS,
   } satisfies Partial<Environment>
   await using archiver = await Archiver.open(directory, { keepAllMs: 0, keepMs: 0, names: [] }, env as never)
-  await archiver.run({ everyMs: 1, retryMs: 0 }, stop.signal)
-  expect(warnings).toEqual([saying(/delayed.*"prices"/)])
+  await archiver.run({ everyMs: 1 }, stop.signal)
+  expect(warnings).toEqual([saying(/"prices" are delayed.*all keys of "prices"/)])
   const archive = await Archive.open(directory)
-  expect(archiver.lastPointMs).toBe(Date.parse(archive.points.at(-1)!.startedAt))
+  expect(archiver.lastPointMs).toBe(Date.parse(readingOf([], archive.points.at(-1)!, 'prices').startedAt))
   expect((await cli('restore', '--verify')).status).toBe(0)
 })
 

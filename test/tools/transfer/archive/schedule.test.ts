@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { isDaily, nameOf, type Point } from '../../../../src/tools/transfer/archive/points.ts'
 import { agesAfter, expiredAt } from '../../../../src/tools/transfer/archive/retention.ts'
-import { placementAfter, placementOfRepeat } from '../../../../src/tools/transfer/archive/schedule.ts'
+import { placementAfter } from '../../../../src/tools/transfer/archive/schedule.ts'
 
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
@@ -14,21 +14,18 @@ class Model {
   points: Point[] = []
   nowMs = Date.UTC(2027, 0, 1)
   keys = 1000
-  isRepeat = false
   #added = 0
 
   run(everyMs: number, forMs: number): this {
     for (const end = this.nowMs + forMs; this.nowMs < end; this.nowMs += everyMs) {
-      const { base, level } = this.isRepeat
-        ? placementOfRepeat(this.points.at(-1)!)
-        : placementAfter(this.points, this.nowMs)
+      const { base, level } = placementAfter(this.points, this.nowMs)
       const startedAt = new Date(this.nowMs).toISOString()
       const sizes = base.length === 0 ? [{ bucket: 'orders', keys: this.keys }] : []
       this.points.push({
         ...{ clusterId: '', startedAt, endedAt: startedAt, changes: [], repeats: [], isComplete: true, sizes },
         names: [],
         retention: RETENTION,
-        files: [{ name: String(this.#added++), sha256: '', level, isRepeat: this.isRepeat }, ...base],
+        files: [{ name: String(this.#added++), sha256: '', level }, ...base],
         ...agesAfter(this.points, startedAt, RETENTION, base.length === 0 ? { sizes, undoFiles: [] } : null),
       })
       const expired = new Set(expiredAt(startedAt, this.points, RETENTION).points)
@@ -78,14 +75,4 @@ test('a later, smaller loss gets its time once the earlier one has had its own',
   model.keys = 400
   model.run(HOUR, 26 * DAY).keys = 0
   expect(model.run(HOUR, 20 * DAY).days[0]).toBe(26)
-})
-
-test('points without a snapshot have short chains, and all build on the last point with one', () => {
-  const model = new Model().run(MINUTE, 10 * MINUTE)
-  const { files } = model.points.at(-1)!
-  model.isRepeat = true
-  for (const point of model.run(MINUTE, 5 * HOUR).points.slice(10)) {
-    expect(point.files.slice(-files.length)).toEqual(files)
-    expect(point.files.length).toBeLessThanOrEqual(files.length + 31)
-  }
 })
