@@ -2,7 +2,7 @@
 // point before, and then writes the file and its description.
 
 import { asResult, CommandError, EXIT } from '../../command/exit-status.ts'
-import { escapeText, quote } from '../../command/text.ts'
+import { quote } from '../../command/text.ts'
 import { type BackupHeader, MAY_LACK_KEYS } from '../backup-format.ts'
 import { chooses, isPattern } from '../bucket-patterns.ts'
 import { holdsKeys } from '../bucket-reader.ts'
@@ -178,7 +178,7 @@ function reportFailures(
     throw new CommandError(first.reason, first.status)
   for (const { name, reason } of failures) {
     const effect = leftOut.includes(name) ? 'leaves it out' : 'repeats it from the one before'
-    warn(`${quote(name)} cannot be read, so the point ${effect}: ${escapeText(reason)}`)
+    warn(`${quote(name)} cannot be read, so the point ${effect}: ${reason}`)
   }
 }
 
