@@ -27,7 +27,8 @@ export interface Work {
 
 export const SHARE: number = 0.1
 const MS_PER_REQUEST = 2
-const MS_PER_KEY = 0.005
+/** Summed over the replicas that list a key. One replica alone takes about 9 µs for a key with 100 bytes. */
+const MS_PER_KEY = 0.012
 const MS_PER_BYTE = 0.000_01
 
 export function workMsOf({ requests, keys, bytes }: Work): number {

@@ -25,7 +25,7 @@ function readingsOf(works: readonly number[], slowness: number): { times: number
   return { times, endMs: startMs }
 }
 
-test('all buckets keep to the share, small ones are in every point, and the others get their equal part', () => {
+test('all buckets keep to the share, small ones are in every point, and the others get their equal part', async () => {
   const works = fc.array(fc.oneof(fc.integer({ min: 1, max: 500 }), fc.integer({ min: 1, max: 60_000 })), {
     minLength: 1,
     maxLength: 8,
@@ -42,7 +42,7 @@ test('all buckets keep to the share, small ones are in every point, and the othe
       expect(Math.max(...gaps)).toBeLessThanOrEqual(Math.max(fairMs, longestPointMs + EVERY_MS) + longestPointMs)
     }
   })
-  fc.assert(property, { numRuns: 40, seed: 159 })
+  await fc.assert(property, { numRuns: 40, seed: 159 })
 })
 
 test('waiting delays no small bucket, and a clock that is set back delays none at all', () => {

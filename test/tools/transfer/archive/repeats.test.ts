@@ -72,7 +72,10 @@ test('a bucket that fails after its first page is repeated whole, in every kind 
   expect([refusal.retryMs[0], refusal.retryMs.at(-1)]).toEqual([30_000, 300])
   const { points } = await Archive.open(directory)
   expect(points.slice(-3).map(({ files }) => files.length)).toEqual([2, 3, 1])
-  expect(JSON.parse((await history('scratch')).stdout).at(-1)).toMatchObject({ repeats: ['scratch'], changed: 0 })
+  expect((JSON.parse((await history('scratch')).stdout) as unknown[]).at(-1)).toMatchObject({
+    repeats: ['scratch'],
+    changed: 0,
+  })
   expect((await runCli(['history', directory])).stdout).toContain('repeats "scratch"')
   const copy = await runCli(['restore', join(directory, points.at(-1)!.files[0].name), '--verify'])
   expect(copy).toMatchObject({ status: 0, stderr: saying(`repeats "scratch" from ${read.startedAt}`) })
