@@ -508,3 +508,13 @@ groups:
           summary: 'The archive at {{ $labels.instance }} is not running, or has no complete point of the last hour'
           do: 'Read the log of quorate archive, which says why points fail or are delayed. If it is not running, start it.'
           manual: docs/operations/monitoring.md#a-stale-archive
+      - alert: QuorateCopyStale
+        # Only an archive that has a copy exports the metric. The last day counts, because emptying the directory removes the metric
+        # until the copy job runs again.
+        expr: time() - last_over_time(quorate_archive_last_copied_timestamp_seconds[1d]) > 3600
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The copy of the archive at {{ $labels.instance }} has no recent point'
+          do: 'Read the log of the service quorate-copy. If it does not run, start it. If the archive is stale too, mend that first.'
+          manual: docs/operations/monitoring.md#a-stale-copy

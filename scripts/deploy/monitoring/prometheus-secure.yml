@@ -26,6 +26,7 @@ scrape_configs:
       - { source_labels: [__name__], regex: quorate_partition_comparison_age_seconds, action: drop }
 
   # The service of `schedule_backups`. The target is static, because a discovered one would vanish with the service and raise no alert.
+  # It also reports the age of the copy that `schedule_copies` keeps.
   - job_name: quorate-archive
     static_configs:
       - targets: ['quorate-archive:7479']

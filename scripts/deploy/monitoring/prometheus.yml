@@ -18,7 +18,7 @@ scrape_configs:
       # This metric has a series for each partition, and no alert or dashboard uses it.
       - { source_labels: [__name__], regex: quorate_partition_comparison_age_seconds, action: drop }
 
-  # compose.yml runs no archive. If you run one, enable this job, and QuorateArchiveStale watches it.
+  # compose.yml runs no archive. If you run one, enable this job, and the alerts watch it and its copy.
   # - job_name: quorate-archive
   #   static_configs:
   #     - targets: ['quorate-archive:7479']

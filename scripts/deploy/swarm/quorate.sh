@@ -3,15 +3,17 @@
 #   QUORATE_IMAGE        the image of the nodes and of the `quorate` command
 #   QUORATE_ZONES        the zones, separated by spaces (default: a b c)
 #   QUORATE_STACK_FILE   the stack file (default: stack.yml beside this file)
-#   QUORATE_CREDENTIALS  the directory of auth.json, ca.pem, cert.pem and key.pem
+#   QUORATE_CREDENTIALS  the directory of auth.json, ca.pem, cert.pem and key.pem, and of rclone.conf for a copy
 #   QUORATE_TOKEN        the token of the `quorate` command, with the scope admin
 #   QUORATE_URL          where that command finds the nodes (default: quorate:7480)
+#   QUORATE_COPY_IMAGE   the image that copies the archive (default: rclone/rclone:1.73)
 #   QUORATE_INSECURE     true for a stack that has no tokens or no peer secret
 
 [ -n "${BASH_VERSION-}" ] || { echo 'These functions need Bash. Run "bash", and source this file there.' >&2; return 1; }
 
 _quorate_folder=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 : "${QUORATE_STACK_FILE:=$_quorate_folder/stack.yml}"
+: "${QUORATE_COPY_IMAGE:=rclone/rclone:1.73}"
 
 # retry COMMAND…: runs a docker command that changes a service or a node, up to 10 times while Swarm answers "update out of sequence".
 # Swarm gives that answer, and changes nothing, when the object changed between the client's read and its write. No other failure is
@@ -31,6 +33,7 @@ retry() {
 
 # quorate ARGUMENT…: runs the Quorate command line against any node, over HTTPS if there are credentials.
 # For `history`, `restore`, `undo` and `archive`, the path /archive is the volume of `schedule_backups`, on the manager that has it.
+# For `history` and `restore`, the path /copy is the volume of `fetch_copy`.
 # The command sees no file of this machine, so pass one on stdin, as in `--keys-from - <keys.txt`.
 quorate() {
   local ca= options=()
@@ -40,9 +43,11 @@ quorate() {
     options=(--mount source=quorate-backups,target=/archive)
     # The other commands ask the service for a point through a file there.
     [[ $1 != restore ]] || options[1]+=,readonly
-    # A command asks its question only on a terminal.
-    [[ ! -t 0 || ! -t 1 ]] || options+=(--tty)
+  elif [[ $* =~ ^(history|restore)\ (.*\ )?/copy([/\ ]|$) ]]; then
+    options=(--mount source=quorate-fetched,target=/copy,readonly)
   fi
+  # A command asks its question only on a terminal.
+  [[ ${#options[@]} -eq 0 || ! -t 0 || ! -t 1 ]] || options+=(--tty)
   docker run --rm -i --init --network quorate -e QUORATE_URL="${QUORATE_URL:-quorate:7480}" -e QUORATE_TOKEN -e QUORATE_TLS_CA="$ca" \
     "${options[@]}" "${QUORATE_IMAGE:?export it first}" "$@"
 }
@@ -174,6 +179,32 @@ backups() {
   _quorate_has_backups || return
   docker run --rm --network none --log-driver none --no-healthcheck -v quorate-backups:/data:ro --entrypoint "${command[0]}" \
     "${QUORATE_IMAGE:?export it first}" "${command[@]:1}"
+}
+
+# schedule_copies [OPTION…]: creates the service quorate-copy beside the archive. Every five minutes, it sends the new points to the
+# remote `copy` of rclone.conf. The options go to `docker service create`.
+schedule_copies() {
+  local manager config script
+  _quorate_has_backups && manager=$(docker info -f '{{.Swarm.NodeID}}') && config=$(_quorate_secret rclone rclone.conf) &&
+    script=$(cat "$_quorate_folder/../copy-archive.sh") || return
+  # With this file, the alert fires even if the service never starts.
+  docker run --rm --network none --no-healthcheck -v quorate-backups:/data --entrypoint sh "${QUORATE_IMAGE:?export it first}" \
+    -c ': >>/data/.copied' || return
+  # The user is that of Quorate's image, who owns the archive.
+  docker service create --name quorate-copy --detach --with-registry-auth --constraint "node.id==$manager" \
+    --restart-condition any --restart-delay 5m --log-driver json-file --log-opt max-size=20m --log-opt max-file=5 \
+    --init --read-only --cap-drop ALL --user 1000:1000 --mount type=tmpfs,target=/tmp --mount source=quorate-backups,target=/archive \
+    --secret "source=$config,target=rclone.conf" -e RCLONE_CONFIG=/run/secrets/rclone.conf --entrypoint sh "$@" \
+    "$QUORATE_COPY_IMAGE" -c "$script" copy-archive.sh send /archive
+}
+
+# fetch_copy [OPTION…]: downloads the copy into the volume quorate-fetched, for `quorate restore /copy`. The options go to `docker run`.
+fetch_copy() {
+  local script
+  script=$(cat "$_quorate_folder/../copy-archive.sh") || return
+  docker run --rm -i --init --mount type=tmpfs,target=/tmp --mount source=quorate-fetched,target=/copy -e RCLONE_CONFIG=/tmp/rclone.conf \
+    --entrypoint sh "$@" "$QUORATE_COPY_IMAGE" -c "cat >/tmp/rclone.conf || exit; $script" copy-archive.sh fetch /copy \
+    <"${QUORATE_CREDENTIALS:?export it first}/rclone.conf"
 }
 
 # Docker would create a missing volume, and so show an empty archive on the wrong manager.

@@ -8,6 +8,7 @@
 #   TRY_HOSTS             five engines to use instead (`unix:///…` or `tcp://…`), in no swarm, each with an image quorate:try
 #   TRY_ADVERTISE         the address that the first host advertises to the swarm
 #   TRY_NETWORK_OPTIONS   options for the overlay network, such as `--opt encrypted`
+#   TRY_COPY_IMAGE        an image with rclone and a shell on the first of TRY_HOSTS. Without it, those hosts skip the archive's copy.
 #   TRY_PREVIOUS_IMAGE    an image of the previous release on all of TRY_HOSTS. The cluster then starts on it without tokens or TLS, and
 #                         is first upgraded, rolled back, upgraded again and secured.
 set -euo pipefail
@@ -24,6 +25,7 @@ fi
 export QUORATE_IMAGE=quorate:try QUORATE_MEMORY_BYTES_MAX=1GiB QUORATE_MEMORY_LIMIT=2G
 unset QUORATE_PROCESSES QUORATE_ZONES QUORATE_STACK_FILE QUORATE_CREDENTIALS QUORATE_URL QUORATE_PEER_ENCRYPTION QUORATE_ALLOW_PLAIN_HTTP
 unset QUORATE_SECRET_ROLLOUT QUORATE_INSECURE
+QUORATE_COPY_IMAGE=${TRY_COPY_IMAGE:-}
 source ./quorate.sh
 
 # on N ARGUMENT…: runs the docker client of host N.
@@ -71,7 +73,8 @@ clean_up() {
     else
       on "$n" swarm leave --force
       on "$n" ps -aq --filter ancestor=quorate:try | xargs -r docker -H "${engines[n - 1]}" rm -f
-      on "$n" volume rm -f quorate-data quorate-backups
+      on "$n" ps -aq --filter name=quorate-try-s3 --filter name=quorate-copy | xargs -r docker -H "${engines[n - 1]}" rm -f
+      on "$n" volume rm -f quorate-data quorate-backups quorate-fetched
       on "$n" rmi quorate:next
     fi
   done >/dev/null 2>&1 || true
@@ -81,8 +84,8 @@ clean_up() {
 # The clean-up dissolves the swarm and deletes the data volumes, so hosts that already have either are refused.
 for ((n = 1; n <= ${#engines[@]}; n++)); do
   state=$(on "$n" info -f '{{.Swarm.LocalNodeState}}')
-  if [ "$state" != inactive ] || on "$n" volume ls -q | grep -Eqx 'quorate-(data|backups)'; then
-    echo "${engines[n - 1]} is in a swarm or has a volume quorate-data or quorate-backups. TRY_HOSTS must name unused engines." >&2
+  if [ "$state" != inactive ] || on "$n" volume ls -q | grep -Eqx 'quorate-(data|backups|fetched)'; then
+    echo "${engines[n - 1]} is in a swarm or has a volume quorate-data, quorate-backups or quorate-fetched. TRY_HOSTS must name unused engines." >&2
     exit 2
   fi
 done
@@ -182,9 +185,30 @@ now() { date -u +%FT%T.%3NZ; }
 is_saved() { [ "$(quorate get saved hello --value)" = 'good day' ]; }
 schedule_backups --no-resolve-image >/dev/null
 until_true 300 'the archive has a point' quorate history /archive
-metrics=$(docker run --rm --network quorate --entrypoint node quorate:try --input-type=module \
-  -e 'console.log(await (await fetch("http://quorate-archive:7479/metrics")).text())') || fail 'scraping the archive'
-grep -q '^quorate_archive_last_point_timestamp_seconds [1-9]' <<<"$metrics" || fail "reporting the archive's last point"
+# reports METRIC: whether the archive serves a time above 0.
+reports() {
+  local metrics
+  metrics=$(docker run --rm --network quorate --entrypoint node quorate:try --input-type=module \
+    -e 'console.log(await (await fetch("http://quorate-archive:7479/metrics")).text())') && grep -q "^$1 [1-9]" <<<"$metrics"
+}
+reports quorate_archive_last_point_timestamp_seconds || fail "reporting the archive's last point"
+
+copy_and_restore() {
+  docker run -d --name quorate-try-s3 --network quorate --entrypoint sh "$QUORATE_COPY_IMAGE" \
+    -c 'mkdir -p /tmp/s3/try && exec rclone serve s3 /tmp/s3 --addr :9000 --auth-key try,secret' >/dev/null
+  printf '%s\n' '[s3]' 'type = s3' 'provider = Other' 'endpoint = http://quorate-try-s3:9000' 'access_key_id = try' \
+    'secret_access_key = secret' '[copy]' 'type = crypt' 'remote = s3:try/quorate' \
+    "password = $(openssl rand -base64 32 | docker run --rm -i "$QUORATE_COPY_IMAGE" obscure -)" >"$QUORATE_CREDENTIALS/rclone.conf"
+  schedule_copies --no-resolve-image --network quorate --endpoint-mode dnsrr --restart-delay 10s >/dev/null
+  until_true 300 'the copy has a point' reports quorate_archive_last_copied_timestamp_seconds
+  docker service rm quorate-copy >/dev/null
+  quorate delete saved hello >/dev/null
+  fetch_copy --network quorate && quorate restore /copy --bucket saved && is_saved || fail 'restoring from S3'
+  docker rm -f quorate-try-s3 >/dev/null
+  docker volume rm quorate-fetched >/dev/null
+  say 'a deleted key is restored from the copy in S3'
+}
+if [[ ${#engines[@]} -eq 0 || -n ${TRY_COPY_IMAGE:-} ]]; then copy_and_restore; else say 'skipped the copy in S3: set TRY_COPY_IMAGE'; fi
 
 before=$(now)
 quorate delete saved hello >/dev/null

@@ -13,5 +13,5 @@ scrape_configs:
       - { source_labels: [__name__], regex: quorate_partition_comparison_age_seconds, action: drop }
   - job_name: quorate-archive
     static_configs:
-      # The archive runs on this machine, and quorate-archive.service names the port.
+      # The archive runs on this machine, and quorate-archive.service names the port. It also reports the age of its copy.
       - targets: ['127.0.0.1:7479']

@@ -3,7 +3,7 @@
 // are those of this machine.
 //
 // Node.js and Quorate are installed already: the checkout is /opt/checkout and stands in for the package, and
-// `quorate` runs its sources. So is Prometheus, if it is on the PATH.
+// `quorate` runs its sources. So are Prometheus and rclone, if they are on the PATH.
 // There is no systemd and no SSH server, so `systemctl` and `scp` are substitutes.
 
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
@@ -12,6 +12,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { type Namespaces, whyNoNamespaces } from '../../../scripts/torture/namespaces.ts'
+import { RCLONE } from './rclone.ts'
 
 const CHECKOUT = resolve(import.meta.dirname, '../../..')
 const PATH = '/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
@@ -28,6 +29,7 @@ const INSTALL = String.raw`
   ln -s /opt/checkout opt/quorate/node_modules/quorate
   chmod 1777 var/tmp
   for file in ld.so.cache ssl/openssl.cnf; do [[ ! -e /etc/$file ]] || cp /etc/$file etc/$file; done
+  mkdir etc/alternatives && ln -s "$(readlink -f "$(command -v awk)")" etc/alternatives/awk
   printf '%s\n' root:x:0:0::/:/bin/sh prometheus:x:100:100::/:/bin/false >etc/passwd
   printf '%s\n' root:x:0: prometheus:x:100: >etc/group
   echo 'hosts: files' >etc/nsswitch.conf
@@ -37,7 +39,7 @@ const INSTALL = String.raw`
     'ExecStart=prometheus --config.file=/etc/prometheus/prometheus.yml --storage.tsdb.path=/var/lib/prometheus' \
     >etc/systemd/system/prometheus.service
   cd usr/local/bin
-  touch node prometheus
+  touch node prometheus rclone
   cp "$CHECKOUT/test/system/integration/systemctl.sh" systemctl
   printf '%s\n' '#!/bin/sh' 'exec node /opt/checkout/src/main.ts "$@"' >quorate
   printf '%s\n' '#!/bin/sh' 'exec cp "$1" "$2" "$MACHINES/$(echo "$3" | tr -d :)"' >scp
@@ -51,6 +53,7 @@ const BOOT = String.raw`
   [[ ! -e $MACHINES/src ]] || mount --bind -o ro "$MACHINES/src" opt/checkout/src
   mount --bind -o ro "$NODE" usr/local/bin/node
   [[ -z $PROMETHEUS ]] || mount --bind -o ro "$PROMETHEUS" usr/local/bin/prometheus
+  [[ -z $RCLONE ]] || mount --bind -o ro "$RCLONE" usr/local/bin/rclone
   for folder in etc opt usr/local var; do mount --no-mtab --rbind $folder /$folder; done
   mount --no-mtab -t tmpfs none /run
   [[ ! -e /etc/systemd/enabled ]] || xargs -n 1 systemctl start </etc/systemd/enabled
@@ -86,7 +89,7 @@ export class Machine {
   /** Starts the machine and its enabled services. */
   async boot(): Promise<void> {
     const [program, ...args] = [...this.#startedBy, 'unshare', ...NAMESPACES, 'bash', '-ec', BOOT]
-    const env = { ...this.#env, NAME: this.name, NODE: process.execPath, CHECKOUT, PROMETHEUS }
+    const env = { ...this.#env, NAME: this.name, NODE: process.execPath, CHECKOUT, PROMETHEUS, RCLONE }
     const power = spawn(program, args, { cwd: this.#disk, env })
     this.#power = power
     power.once('exit', () => (this.#power = null))

@@ -15,10 +15,12 @@ import { bundleCommand } from '../../../scripts/harness/bundled-command.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import { writeBackup } from '../../tools/transfer/backups.ts'
 import { Machine, PROMETHEUS, whyNoMachines } from './machine.ts'
+import { RCLONE } from './rclone.ts'
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/operations/production.md'), 'utf8')
 const NAMES = ['db1', 'db2', 'db3']
 const DRILL = 'bash /opt/quorate/node_modules/quorate/scripts/deploy/systemd/try-restore.sh'
+const COPY = 'Keep a copy elsewhere'
 const WITHIN_MS = 180_000
 const WRITERS = 8
 /** The number of writes before the kill, and again after it. */
@@ -110,7 +112,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
     const headings = ['Install', 'Create the credentials', 'Start the cluster', 'Monitor it', 'Back it up']
     // walk.test.ts runs "Three nodes by hand".
     const later = ['Three nodes by hand', 'Using every core']
-    expect([...new Set(BLOCKS.map(({ heading }) => heading))]).toEqual([...headings, ...later])
+    expect([...new Set(BLOCKS.map(({ heading }) => heading))]).toEqual([...headings, COPY, ...later])
   })
 
   test('forms a cluster of three members in three zones, which needs tokens and TLS', async () => {
@@ -192,6 +194,18 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
       systemctl start quorate; ${DRILL} greetings hello`)
     expect(output).toMatch(/good night\n?$/)
     await settled()
+  })
+
+  test('sends the archive to S3, reports that, and restores a deleted key from there', async (ctx) => {
+    if (RCLONE === '') ctx.skip('rclone 1.65 or later is not installed')
+    const [setUp = '', restore = ''] = BLOCKS.filter(({ heading }) => heading === COPY).map(({ commands }) => commands)
+    await on('db1').run(`mkdir -p /var/tmp/s3/BUCKET
+      rclone serve s3 /var/tmp/s3 --addr 127.0.0.1:9000 --auth-key ACCESS_KEY,SECRET_KEY &>/var/log/s3.service &
+      until curl -so /dev/null 127.0.0.1:9000; do sleep 1; done
+      ${setUp.replace('https://s3.example.com', 'http://127.0.0.1:9000')}
+      until curl -s 127.0.0.1:7479/metrics | grep '^quorate_archive_last_copied_timestamp_seconds [1-9]'; do sleep 1; done
+      quorate delete greetings hello`)
+    expect(await on('db1').run(`${restore}quorate get greetings hello --value`)).toMatch(/good (?:day|night)\n?$/)
   })
 
   test('writes units that systemd accepts', async (ctx) => {

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Stands in for systemctl on the machines of machine.ts, which have no systemd. It starts a service as systemd would: with the unit's
-# User, EnvironmentFile, StateDirectory and ExecStart, and nothing of the caller's environment.
+# User, Environment, EnvironmentFile, StateDirectory and ExecStart, and nothing of the caller's environment.
 set -eu
 
 setting() { sed -n "s/^$1=//p" "/etc/systemd/system/$unit"; }
@@ -9,6 +9,7 @@ start() {
   local user command as_user variables=()
   user=$(setting User)
   [[ -z $(setting EnvironmentFile) ]] || mapfile -t variables <"$(setting EnvironmentFile)"
+  variables+=($(setting Environment))
   [[ -z $(setting StateDirectory) ]] || install -d -o "$user" -m "$(setting StateDirectoryMode)" "/var/lib/$(setting StateDirectory)"
   # In a unit, `$$` and `%%` stand for `$` and `%`.
   eval "command=($(setting ExecStart | sed 's/\$\$/$/g; s/%%/%/g'))"
@@ -34,6 +35,8 @@ stop() {
 unit=${*: -1}
 [[ $unit == *.* ]] || unit+=.service
 [[ -e /etc/systemd/system/$unit ]] || { echo "There is no unit $unit." >&2 && exit 5; }
+# A timer starts its service once.
+unit=${unit/%.timer/.service}
 case ${*:1:$#-1} in
   start) start ;;
   stop) stop ;;

@@ -677,3 +677,44 @@ tests:
       - { series: 'up{job="quorate", instance="b"}', values: 0x70 }
     alert_rule_test:
       - { alertname: QuorateArchiveStale, eval_time: 70m }
+
+  - name: a copy follows its archive, stops for three hours, and then goes on
+    interval: 1m
+    input_series:
+      - series: 'quorate_archive_last_copied_timestamp_seconds{job="quorate-archive", instance="a"}'
+        values: 1+60x10 601x179 11400+60x10
+    alert_rule_test:
+      - { alertname: QuorateCopyStale, eval_time: 125m }
+      - alertname: QuorateCopyStale
+        eval_time: 135m
+        exp_alerts: &stale-copy
+          - exp_labels: { severity: ticket, job: quorate-archive, instance: a }
+            exp_annotations:
+              summary: The copy of the archive at a has no recent point
+              do: Read the log of the service quorate-copy. If it does not run, start it. If the archive is stale too, mend that first.
+              manual: docs/operations/monitoring.md#a-stale-copy
+      - { alertname: QuorateCopyStale, eval_time: 195m }
+
+  - name: a new copy never succeeds
+    interval: 1m
+    input_series:
+      - series: 'quorate_archive_last_copied_timestamp_seconds{job="quorate-archive", instance="a"}'
+        values: _x100 0x70
+    alert_rule_test:
+      - { alertname: QuorateCopyStale, eval_time: 155m }
+      - { alertname: QuorateCopyStale, eval_time: 165m, exp_alerts: *stale-copy }
+
+  - name: the directory is emptied, and the copy job runs no more
+    interval: 1m
+    input_series:
+      - series: 'quorate_archive_last_copied_timestamp_seconds{job="quorate-archive", instance="a"}'
+        values: 1+60x10 stale
+    alert_rule_test:
+      - { alertname: QuorateCopyStale, eval_time: 135m, exp_alerts: *stale-copy }
+
+  - name: an archive has no copy
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate-archive", instance="a"}', values: 1x180 }
+    alert_rule_test:
+      - { alertname: QuorateCopyStale, eval_time: 180m }

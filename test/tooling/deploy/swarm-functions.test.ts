@@ -172,6 +172,17 @@ test('schedule_backups runs an archive at the address that Prometheus scrapes', 
   expect(prometheus).toContain(`- targets: ['${name}:${port}']`)
 })
 
+test('schedule_copies arms the alert first, and gives the service its configuration as a secret', () => {
+  const { status, changes } = run(': >quorate-backups; echo password >rclone.conf; schedule_copies --quiet')
+  expect(status).toBe(0)
+  expect(changes[0]).toContain(': >>/data/.copied')
+  expect(changes[1]).toMatch(
+    /^service create --name quorate-copy .* --secret source=quorate-rclone-\w+,.* --quiet rclone/,
+  )
+  expect(changes.at(-1)).toBe('esac copy-archive.sh send /archive')
+  expect(run('echo password >rclone.conf; schedule_copies')).toMatchObject({ status: 1, changes: [] })
+})
+
 test.each([
   ['history /archive carts --keys --from 2m --to now', ''],
   ['restore --at 1h /archive', ',readonly'],

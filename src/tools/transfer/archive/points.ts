@@ -105,6 +105,10 @@ interface Description extends Point {
 
 const FORMAT = 1
 const NUMBER_DIGITS = 9
+/** An empty directory starts at the number of seconds since this time. */
+const NUMBERS_SINCE_MS = Date.UTC(2026, 0)
+/** A clock that is far ahead still leaves numbers for three years of a point every second. */
+const FIRST_NUMBER_MAX = 900_000_000
 const POINT_FILE = /^\d{9}-\d{8}T\d{6}Z\.(?:backup|diff)/
 const UNDO_FILE = /^(?:before-undo-\d{8}T\d{6}Z-[\da-f]{8}\.backup(?:\.partial)?|undo-\d{8}T\d{6}Z-[\da-f-]+\.intent)$/
 const DESCRIPTION = '.point'
@@ -206,8 +210,13 @@ export class Archive {
     return quote(this.pathOf(name))
   }
 
-  /** The name for a new point's file. No number is used twice, even if its point is damaged. */
+  /**
+   * The name for a new point's file. No number is used twice, even if its point is damaged. The first one comes from the
+   * clock, so that the points of an emptied directory follow the earlier ones in a copy that has both.
+   */
   nextName(type: 'backup' | 'diff'): string {
+    const seconds = Math.floor((Date.now() - NUMBERS_SINCE_MS) / 1000)
+    this.#lastNumber ||= Math.min(Math.max(0, seconds), FIRST_NUMBER_MAX)
     const number = String(++this.#lastNumber).padStart(NUMBER_DIGITS, '0')
     return `${number}-${compactTime(Date.now())}.${type}`
   }
