@@ -4,7 +4,7 @@
 import type { AccessControl } from '../service/access-control.ts'
 import type { Admission } from '../service/admission.ts'
 import type { QueuedReader } from '../service/read-queue.ts'
-import type { Refund } from '../service/token-rate.ts'
+import type { Pass } from '../service/allowance.ts'
 import type { Target } from './key-operation.ts'
 
 /** For admission control, reading and answering one series of commands costs about as much as this many operations. */
@@ -24,7 +24,7 @@ export class CommandGate implements QueuedReader {
   readonly #deps: GateDeps
   #awaitsRate = false
   /** Set once the rate lets the waiting command start. */
-  #refund: Refund | null = null
+  #refund: Pass['end'] | null = null
   /** The state in admission control. `running` means that the commands already read may start, as one *run*. */
   #admissionState: 'none' | 'paused' | 'running' = 'none'
   /** The number of operations started in the connection's last run, as an estimate for the next. */
@@ -60,7 +60,7 @@ export class CommandGate implements QueuedReader {
   }
 
   /** Records that the admitted command starts. Returns its deposit, which is due back when it ends. */
-  pass(operations: number): Refund | null {
+  pass(operations: number): Pass['end'] | null {
     const refund = this.#refund
     this.#refund = null
     this.#runOperations += operations
@@ -80,11 +80,11 @@ export class CommandGate implements QueuedReader {
 
   #isBeyondRate({ principal, caller }: Target): boolean {
     const rate = this.#deps.access.rateOf(principal)
-    if (rate === undefined || (this.#refund ??= rate.tryEnter(1)) !== null) return false
+    if (rate === undefined || (this.#refund ??= rate.tryEnter({ kind: 'keys' })?.end ?? null) !== null) return false
     this.#awaitsRate = true
     void rate
-      .waitToEnter(1, () => caller.presence !== 'gone')
-      .then((refund) => {
+      .waitToEnter({ kind: 'keys' }, () => caller.presence !== 'gone')
+      .then(({ end: refund }) => {
         this.#awaitsRate = false
         this.#refund = refund
         return this.#deps.schedule()

@@ -2,7 +2,7 @@
 // started and whose replies the client has not taken yet.
 
 import type { Writable } from 'node:stream'
-import type { Refund } from '../service/token-rate.ts'
+import type { Pass } from '../service/allowance.ts'
 import type { EndedCommand } from './audit.ts'
 import type { ClientState } from './commands/command.ts'
 import { WINDOW_BYTES, WINDOW_OPERATIONS } from './limits.ts'
@@ -23,7 +23,7 @@ export interface Slot extends EndedCommand {
   wordCount: number
   requestBytes: number
   isPipelined: boolean
-  refund: Refund | null
+  refund: Pass['end'] | null
 }
 
 /** What a write that waits in a socket costs beyond its bytes. */

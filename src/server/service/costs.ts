@@ -8,11 +8,13 @@ import type { Method, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
 import type { Page } from '../../dynamo/coordinator/operations.ts'
 import { type Checked, mayWrite, type TransactOptions } from '../../extensions/atomic/model/operations.ts'
 import type { Load } from '../../support/telemetry/callers.ts'
+import type { Pass } from './allowance.ts'
 import type { MethodDeps } from './methods.ts'
 import type { BucketRequest } from './requests.ts'
-import type { TokenRate } from './token-rate.ts'
+import { BYTES_PER_UNIT, isLargeSize, type TokenRate } from './token-rate.ts'
 
-const BYTES_PER_UNIT = 4096
+/** A read takes a node about 40 µs. */
+const UNITS_PER_SCRIPT_MS = 25
 /** Every replica stores a write, and there are usually three. */
 const WRITE_WEIGHT = 3
 
@@ -35,6 +37,7 @@ interface Amounts extends Part {
 export interface Account {
   readonly load: Load
   readonly rate: TokenRate | undefined
+  readonly pass: Pass | undefined
 }
 
 /** Counts a request as it arrives, with the bytes that it writes. Returns the account to which its outcome is added. */
@@ -56,9 +59,20 @@ export function countRequest(
   const cost = (operations + bytes / BYTES_PER_UNIT) * (isRead ? 1 : WRITE_WEIGHT)
   load.cost += cost
   const rate = access.rateOf(principal)
-  rate?.charge(cost)
+  rate?.charge(cost, principal.pass, isLargeSize(operations, bytes))
   if (rate !== undefined) rate.lastBucket = bucket
-  return { load, rate }
+  return { load, rate, pass: principal.pass }
+}
+
+/** Counts the time for which a script has run on this node. */
+export function countScriptTime(
+  { node, access }: Pick<MethodDeps, 'node' | 'access'>,
+  { principal, caller, bucket }: Pick<BucketRequest, 'principal' | 'caller' | 'bucket'>,
+  elapsedMs: number,
+): void {
+  const cost = elapsedMs * UNITS_PER_SCRIPT_MS
+  node.callers.loadOf(principal.name, caller?.address ?? null, bucket).cost += cost
+  access.rateOf(principal)?.charge(cost, principal.pass, isLargeSize(cost, 0))
 }
 
 /** Counts what an operation has read. */
@@ -79,12 +93,11 @@ export function countChanges(account: Account, changes: readonly { readonly outc
   for (const { outcome } of changes) countOutcome(account, outcome)
 }
 
-function countRead({ load, rate }: Account, units: number, bytes: number): void {
+function countRead({ load, rate, pass }: Account, units: number, bytes: number): void {
   const cost = units + bytes / BYTES_PER_UNIT
   load.bytes += bytes
   load.cost += cost
-  rate?.charge(cost)
-  if (rate !== undefined) rate.lastRead = cost
+  rate?.charge(cost, pass, isLargeSize(units, bytes), true)
 }
 
 function countPage(account: Account, { keys, counted = 0, found = [], agreed = [], exported }: Page): void {

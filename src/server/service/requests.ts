@@ -39,6 +39,7 @@ import type { Content } from '../../core/causality/version.ts'
 import type { HandedDownName } from '../../support/key-options.ts'
 import type { FirstWriteOutcome, NewBucketMode } from '../node/api.ts'
 import type { NodeApi } from '../node/node.ts'
+import type { Pass } from './allowance.ts'
 
 /** The authenticated sender of a request. */
 export interface Principal {
@@ -46,6 +47,8 @@ export interface Principal {
   readonly name: string | null
   /** The hash of the valid token, `none` if there was no token, or `invalid`. */
   readonly credential: string
+  /** The pass that the token's rate gave to this call. It decides whether the call is charged as a large one. */
+  readonly pass?: Pass | undefined
 }
 
 /** The party that waits for an outcome. All operations of one batch have the same caller. */

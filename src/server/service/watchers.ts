@@ -29,7 +29,7 @@ import {
   type WatchRequest,
   type WatchResult,
 } from './requests.ts'
-import { PAGE_COST } from './token-rate.ts'
+import { RATED_PAGE_KEYS_MAX } from './token-rate.ts'
 
 export type WatchersNode = Pick<NodeApi, 'watch' | 'changes'>
 
@@ -126,32 +126,33 @@ export class Watchers {
     const refusal = this.#refusalOf('changes', request, invalid)
     if (refusal !== null) return refusal
     const closed = new AbortController()
-    /** The estimated cost of the next page. Null before the first, to which the front end applies the token's rate. */
-    let estimate: number | null = null
+    /** The pass for the first page, which the front end has asked for. */
+    let firstPass = principal.pass
+    let hasMore = false
     const next: Feed['next'] = async (cursor, waitMs, lastEventId) => {
       if (cursor !== null && cursor.length > CHANGES_CURSOR_CHARS_MAX) return { type: 'bad-cursor' }
       const { signal } = closed
       const rate = this.#deps.access.rateOf(principal)
-      const refund = rate && estimate !== null ? await rate.waitToEnter(estimate, () => !signal.aborted) : null
-      const outcome = await this.#node.changes({
-        bucket,
-        cursor,
-        lastEventId,
-        prefix,
-        shard,
-        limit,
-        waitMs,
-        timeoutMs,
-        skipsLost,
-        hasRoomFor,
-        signal,
-      })
+      const pass =
+        firstPass ?? (rate && (await rate.waitToEnter({ kind: 'page', mayIdle: !hasMore }, () => !signal.aborted)))
+      const options = { bucket, cursor, lastEventId, prefix, shard, timeoutMs, skipsLost, hasRoomFor, signal }
+      const read = (ms: number) =>
+        this.#node.changes({ ...options, limit: rate ? Math.min(limit, RATED_PAGE_KEYS_MAX) : limit, waitMs: ms })
+      // The first page has a deposit, which must not be held while it waits for a change.
+      const looksFirst = firstPass !== undefined && waitMs > 0
+      firstPass = undefined
+      let outcome = await read(looksFirst ? 0 : waitMs)
+      if (looksFirst && outcome.type === 'changes' && outcome.changes.length === 0 && !outcome.more) {
+        pass?.end()
+        outcome = await read(waitMs)
+      }
       const rejection = this.#deps.access.authorize(principal, 'read', { operation: 'changes', bucket })
       if (rejection !== null || this.#isDraining) return rejection ?? DRAINING
       if (outcome.type !== 'changes') return outcome
-      countChanges(countRequest(this.#deps, 'changes', request, { bucket }), outcome.changes)
-      refund?.()
-      estimate = outcome.more ? PAGE_COST : 0
+      const charged = { ...request, principal: { ...principal, pass } }
+      countChanges(countRequest(this.#deps, 'changes', charged, { bucket }), outcome.changes)
+      pass?.end()
+      hasMore = outcome.more
       const changes =
         this.#changes.get(outcome.changes) ??
         outcome.changes.map(({ key, outcome: read }) => ({ key, state: this.#stateOf(bucket, key, read) }))

@@ -246,3 +246,16 @@ export function refuseUnknown(fields: Fields, known: ReadonlySet<string>, offere
     })
   }
 }
+
+/** The valid entries of each key, in order. */
+export function chainsOf(entries: readonly Entry[]): ValidEntry[][] {
+  const chains: ValidEntry[][] = []
+  const buckets = new Map<string, Map<string, ValidEntry[]>>()
+  for (const entry of entries) {
+    if (entry.operation === null) continue
+    const { bucket, key } = entry.item
+    const chain = buckets.getOrInsertComputed(bucket, () => new Map()).getOrInsert(key, [])
+    if (chain.push(entry) === 1) chains.push(chain)
+  }
+  return chains
+}

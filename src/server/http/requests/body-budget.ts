@@ -60,7 +60,10 @@ export class BodyBudget {
     return true
   }
 
-  /** Returns a function that reserves bytes for the request of `response`, or returns false and reserves none. */
+  /**
+   * Returns a function that reserves bytes for the request of `response`, or returns false and reserves none. A negative
+   * number gives bytes back, up to all that the request has.
+   */
   openFor(response: ServerResponse): (bytes: number) => boolean {
     let reserved = 0
     // The client may have left while an asynchronous hook ran.
@@ -69,7 +72,8 @@ export class BodyBudget {
       this.#bytes -= reserved
       isClosed = true
     })
-    return (bytes) => {
+    return (asked) => {
+      const bytes = Math.max(asked, -reserved)
       if (isClosed || !this.fits(bytes, reserved)) return false
       this.#bytes += bytes
       reserved += bytes

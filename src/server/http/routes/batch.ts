@@ -12,7 +12,14 @@ import type { KeyRequest } from '../../service/requests.ts'
 import { type Defaults, type ParsedRequest, readDefaultConditions } from '../batch/fields.ts'
 import { type Encoded, type Format, requestFormat, responseFormat } from '../batch/formats.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX, TIMED_BATCH_MAX } from '../batch/limits.ts'
-import { type Entry, type Operation, type Overrides, parseBatch, type ValidEntry } from '../batch/operations.ts'
+import {
+  chainsOf,
+  type Entry,
+  type Operation,
+  type Overrides,
+  parseBatch,
+  type ValidEntry,
+} from '../batch/operations.ts'
 import { callForItems } from '../batch/item-call.ts'
 import { ResponseSpace } from '../batch/response-space.ts'
 import { problemResult, type Result, RESULT_TOO_LARGE, withClock } from '../batch/results.ts'
@@ -20,6 +27,7 @@ import { type Attempt, retriableWrites } from '../batch/retries.ts'
 import type { LowPriorityBatches } from '../batch/low-priority.ts'
 import type { BatchScheduler, Ends } from '../batch/scheduler.ts'
 import { type SharedRead, sharedReads } from '../batch/shared-reads.ts'
+import { entriesWithinRate } from '../batch/within-rate.ts'
 import type { BodyBudget } from '../requests/body-budget.ts'
 import { EMPTY_BODY, readBody } from '../requests/body.ts'
 import { type Decoder, heapBytesOf } from '../requests/decoder.ts'
@@ -30,14 +38,6 @@ import { hasRenamedKey } from '../requests/idempotency-alias.ts'
 import { OPTIONS } from '../options.ts'
 import { OVER_QUOTA_COUNTS_AS, type Problem, Refusal } from '../errors/problems.ts'
 import { deleteQueryCheck } from '../guards/narrowing.ts'
-import {
-  batchesBeyondRate,
-  heldRefusal,
-  keepsLock,
-  refusalOfRate,
-  RENEWALS_PER_BATCH_MAX,
-  spaceOutRenewals,
-} from '../guards/rate.ts'
 import { refuseOtherN } from '../guards/replication-factor.ts'
 import {
   ageRetry,
@@ -92,13 +92,6 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
   const { node, service, limits, bodies, decoder, responses, scheduler, lowPriority, problemOf, onResult, onSent } =
     deps
   takeBatchBody(app, bodies, BATCH_BYTES_MAX, batchTooLarge)
-
-  const isOfLock = ({ kind, operation }: ValidEntry, { principal }: FastifyRequest): boolean => {
-    const { bucket, precondition }: ParsedRequest = operation.request
-    // Otherwise the answer would reveal the mode of a bucket that the token may not see.
-    if (!service.access.allows(principal, 'write', bucket)) return false
-    return keepsLock(deps, kind.name, bucket, precondition?.type === 'match' && precondition.etags !== '*')
-  }
 
   const execute = async (
     request: FastifyRequest,
@@ -198,7 +191,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       }
       for (const group of groups.values()) call(group, end)
     }
-    const hasRate = service.access.rateOf(request.principal) !== undefined
+    const hasRate = request.principal.pass !== undefined
     const runChains = (some: readonly ValidEntry[][]): Promise<void> =>
       scheduler.run({ chains: some, start, hasRate, bytesRead: () => space.bytesRead })
     await (hasLowPriority ? lowPriority.run(chains, runChains) : runChains(chains))
@@ -221,27 +214,16 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       const ofRequest = requestFormat(headers['content-type'])
       const arrivedAt = performance.now()
       const bytes = Buffer.isBuffer(request.body) ? request.body.length : 0
-      const rate = batchesBeyondRate.get(request)
-      const mayKeepLock = (): boolean =>
-        'if-match' in headers || (bytes > 0 && (request.body as Buffer).includes('ifMatch'))
-      if (rate && !mayKeepLock()) throw await heldRefusal(deps, rate, request)
-      let entries = await decoder.run(bytes, callerOf(request.raw), () => {
-        const defaults = readDefaults(request, limits)
-        return parseBatch(takeDecoded(request, ofRequest), defaults)
-      })
-      if (rate) {
-        // The operations on one key depend on their order, so they pass or are refused together.
-        const kept = new Set<Entry>()
-        for (const chain of chainsOf(entries)) {
-          const fits = kept.size + chain.length <= RENEWALS_PER_BATCH_MAX
-          if (fits && chain.every((one) => isOfLock(one, request))) for (const one of chain) kept.add(one)
-        }
-        if (kept.size === 0) throw await heldRefusal(deps, rate, request)
-        await spaceOutRenewals(rate, request, kept.size)
-        let refusal: Result | undefined
-        const refused = (): Result => (refusal ??= problemResult(refusalOfRate(deps, rate, request)))
-        entries = entries.map((one) => (kept.has(one) ? one : { ...one, operation: null, refusal: refused() }))
-      }
+      const decode = (isWanted?: (body: unknown) => boolean): Promise<readonly Entry[]> =>
+        decoder.run(bytes, callerOf(request.raw), () => {
+          const defaults = readDefaults(request, limits)
+          const body = takeDecoded(request, ofRequest)
+          if (isWanted === undefined) return parseBatch(body, defaults)
+          // `isWanted` may give the request another pass, which the defaults carry.
+          return isWanted(body) ? parseBatch(body, readDefaults(request, limits)) : []
+        })
+      const rate = service.access.rateOf(request.principal)
+      const entries = await (rate === undefined ? decode() : entriesWithinRate(deps, rate, reply, decode))
       if (entries.some(({ kind }) => kind?.name === 'delete')) checkDeleteQuery(request)
       // The refusal reveals a bucket's N, which needs read access.
       refuseOtherN(node, request, ({ principal }) =>
@@ -265,19 +247,6 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
 /** The buckets of the valid operations. */
 function bucketsOf(entries: readonly Entry[]): string[] {
   return [...new Set(entries.map(({ operation }) => operation?.request.bucket))].filter((name) => name !== undefined)
-}
-
-/** The valid entries of each key, in order. */
-function chainsOf(entries: readonly Entry[]): ValidEntry[][] {
-  const chains: ValidEntry[][] = []
-  const buckets = new Map<string, Map<string, ValidEntry[]>>()
-  for (const entry of entries) {
-    if (entry.operation === null) continue
-    const { bucket, key } = entry.item
-    const chain = buckets.getOrInsertComputed(bucket, () => new Map()).getOrInsert(key, [])
-    if (chain.push(entry) === 1) chains.push(chain)
-  }
-  return chains
 }
 
 function requestOf(group: Group, overrides: Overrides | undefined): KeyRequest {

@@ -6,10 +6,12 @@
 // progress or is an error.
 
 import { setTimeout as delay } from 'node:timers/promises'
+import { PAGE_OF_LINES_KEYS_MAX } from '../../../support/export-record.ts'
 import { bytesOf } from '../../service/costs.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { LIST_LIMIT_MAX, OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
 import type { GetResult, ItemState, ListRequest, ListResult, PageResult } from '../../service/requests.ts'
+import { RATED_PAGE_KEYS_MAX } from '../../service/token-rate.ts'
 import { type Encoded, encodedJson, endingInList } from '../batch/formats.ts'
 import { callForItems } from '../batch/item-call.ts'
 import type { BatchScheduler, Ends } from '../batch/scheduler.ts'
@@ -53,8 +55,9 @@ const SLICE_PAUSE_MS = 2
 /** Lists a page, in slices if its token has a rate. A slice that fails ends the page, and the next page meets the failure. */
 export async function listPage(service: KvService, request: ListRequest): Promise<ListResult> {
   const { principal, limit = Infinity, lines, snapshot, timeoutMs = OPERATION_TIMEOUT_MS } = request
-  if (!service.access.rateOf(principal) || lines || snapshot || limit > LIST_LIMIT_MAX)
+  if (principal.pass === undefined || limit > (lines ? PAGE_OF_LINES_KEYS_MAX : LIST_LIMIT_MAX))
     return service.call('list', request)
+  if (lines || snapshot) return service.call('list', { ...request, limit: Math.min(limit, RATED_PAGE_KEYS_MAX) })
   const endsAt = performance.now() + timeoutMs / 2
   let page = await service.call('list', { ...request, limit: Math.min(limit, SLICE_KEYS) })
   while (page.type === 'page' && page.cursor !== null && page.keys.length < limit && performance.now() < endsAt) {
@@ -176,7 +179,7 @@ async function readAll(
     callForItems(items, (receiver) => service.run('get', options, receiver), onOutcome, fail)
   }
   const chains: ListedKey[][] = []
-  const hasRate = service.access.rateOf(principal) !== undefined
+  const hasRate = principal.pass !== undefined
   for (const [index, key] of keys.entries()) {
     if (hasRate && index > 0 && index % SLICE_KEYS === 0) await delay(SLICE_PAUSE_MS)
     const outcome = agreed?.[index]

@@ -18,6 +18,7 @@ import { arrivedBeforeDrain, callerOf } from '../connections/incoming-request.ts
 import { sendKeyResponse } from '../responses/key-responses.ts'
 import { Refusal, refusalOf } from '../errors/problems.ts'
 import { deleteQueryCheck } from '../guards/narrowing.ts'
+import { heldRefusal, passesWithBody } from '../guards/rate.ts'
 import { bucketInPath, refuseOtherN } from '../guards/replication-factor.ts'
 import { explainOf, formatReceipt } from '../responses/receipt.ts'
 import { ageRetry, type OptionQuery } from '../requests/request-headers.ts'
@@ -54,10 +55,15 @@ export function transactionRoute(app: FastifyInstance, deps: TransactionRouteDep
     }
   }
 
-  const run = (bucket: string, entries: readonly TransactionEntry[], defaults: Defaults, waitedMs: number) => {
+  const run = (
+    { principal, params: { bucket } }: FastifyRequest<TransactionRoute>,
+    entries: readonly TransactionEntry[],
+    defaults: Defaults,
+    waitedMs: number,
+  ) => {
     const { request, idempotencyKey, retryAgeMs } = defaults
     const ops = entries.map((entry) => entry.request)
-    const transaction = { ...request, bucket, ops, idempotencyKey, retryAgeMs }
+    const transaction = { ...request, principal, bucket, ops, idempotencyKey, retryAgeMs }
     ageRetry(transaction, waitedMs)
     const heapBytes = ops.reduce((sum, one) => sum + BATCH_OPERATION_BYTES + heapBytesOf(one), 0)
     return decoder.holding(heapBytes, () => service.call('transact', transaction))
@@ -109,10 +115,15 @@ export function transactionRoute(app: FastifyInstance, deps: TransactionRouteDep
       const defaults = readDefaults(request, limits)
       const bytes = Buffer.isBuffer(request.body) ? request.body.length : 0
       const entries = await decoder.run(bytes, callerOf(raw), () => takeEntries(request, ofRequest, defaults))
+      const rate = service.access.rateOf(request.principal)
+      if (rate !== undefined) {
+        const call = { kind: 'keys', keys: entries.length, bytes } as const
+        if (!passesWithBody(rate, request, call)) throw await heldRefusal(deps, rate, request, call)
+      }
       if (entries.some((entry) => entry.request.op === 'delete')) checkDeleteQuery(request)
       if (request.reserveBody?.(entries.length * BATCH_OPERATION_BYTES) === false) throw bodyBudgetExhausted()
       const waitedMs = performance.now() - arrivedAt + (callerOf(raw)?.pausedMs ?? 0)
-      const outcome = entries.length === 0 ? null : await run(bucket, entries, defaults, waitedMs)
+      const outcome = entries.length === 0 ? null : await run(request, entries, defaults, waitedMs)
       const diagnostics = diagnosticsOf(bucket, entries, outcome)
       if (outcome !== null && outcome.type !== 'committed') {
         reply.headers(diagnostics)

@@ -152,7 +152,7 @@ function streaming({ service, streams, request, reply, after, close, count, onSe
     isSending = true
     while (latest !== null) {
       const rate = service.access.rateOf(request.principal)
-      if (rate !== undefined) await rate.waitToEnter(0, () => open.isOpen)
+      if (rate !== undefined) await rate.waitToEnter({ kind: 'keys', mayIdle: true }, () => open.isOpen)
       const state = latest
       latest = null
       count(state)
