@@ -7,6 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { createClient } from '../../../src/clients/client/index.ts'
 import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
+import { BodyBudget } from '../../../src/server/http/requests/body-budget.ts'
 import { createHttpServer } from '../../../src/server/http/server.ts'
 import { SystemClock } from '../../../src/server/io/system-clock.ts'
 import { DEFAULT_LIMITS } from '../../../src/server/node/options.ts'
@@ -23,6 +24,8 @@ import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { startCluster, startNode, type TestNode } from '../http/in-memory-node.ts'
 
 const RATE = 100
+const SMALL = { kind: 'keys' } as const
+const LARGE = { kind: 'page' } as const
 const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, () => 1000 * Date.now())
 
 async function serve(given?: TestNode) {
@@ -69,13 +72,14 @@ async function serve(given?: TestNode) {
     onTestFinished(() => db.close())
     return db
   }
-  const pay = (): void => void (clock.ms += rate.debtMs + 1000)
+  const debtMs = (): number => Math.max(rate.debtMsOf(SMALL), rate.debtMsOf(LARGE))
+  const pay = (): void => void (clock.ms += debtMs() + 1000)
   /** Pays each debt once a request has been refused for it. Returns a spy that is called then. */
   const payAfterRefusals = () => {
     const paid = vi.fn(pay)
-    const entries = vi.spyOn(rate, 'enter')
-    const isRefused = () => rate.debtMs > 0 && entries.mock.settledResults.some(({ value }) => value === null)
-    const payer = setInterval(() => isRefused() && (entries.mockClear(), paid()), 20)
+    const refusals = vi.spyOn(rate, 'holdRefusal')
+    const isRefused = () => debtMs() > 0 && refusals.mock.calls.length > 0
+    const payer = setInterval(() => isRefused() && (refusals.mockClear(), paid()), 20)
     onTestFinished(() => clearInterval(payer))
     return paid
   }
@@ -96,39 +100,75 @@ async function serve(given?: TestNode) {
       url: http.address,
       respPort: resp.port,
     },
-    /** Leaves a debt of a little more than `seconds`. */
-    overdraw: (seconds = 0) => rate.charge(RATE * (1 + seconds) + 1),
+    /** Leaves a debt of a little more than `seconds`, for small and for large calls. */
+    overdraw: (seconds = 0) => {
+      const cost = RATE * (1 + seconds) + 1
+      rate.charge(cost)
+      rate.charge(cost / 10, { isLarge: true, spend: vi.fn(), end: vi.fn() })
+    },
     pay,
     payAfterRefusals,
     refused: () => node.callers.heaviest(10).some(({ refused }) => refused > 0),
   }
 }
 
-test('a batch beyond the rate succeeds whole, and every request on keys is refused until it is paid for', async () => {
+test('a batch beyond the rate succeeds whole, and only large requests are refused until it is paid for', async () => {
   const { ask, puts, clock, logger, traffic } = await serve()
   const { results = [] } = (await ask('tenant', 'POST', 'batch', puts(300))).json()
   expect(results.filter(({ status }) => status === 201)).toHaveLength(300)
   logger.lines.length = 0
-  const requests = [
-    ['GET', 'kv/b/k0'],
-    ['PUT', 'kv/b/new', 1],
+  const gets = (count: number) => puts(count).ops.map(({ key }) => ({ op: 'get', key }))
+  const large = [
+    ['PUT', 'kv/b/new', 'x'.repeat(65_536)],
     ['GET', 'kv/b'],
     ['DELETE', 'kv/b?prefix=k'],
-    ['GET', 'kv/b/k0/watch'],
     ['GET', 'changes/b'],
-    ['POST', 'transactions/b', { ops: [{ op: 'get', key: 'k0' }] }],
-    ['POST', 'batch', 'not parsed'],
+    ['POST', 'transactions/b', { ops: gets(101) }],
+    ['POST', 'batch', puts(101)],
+    ['POST', 'batch', 'not parsed'.repeat(7000)],
   ] as const
-  for (const [method, path, body] of requests) {
+  for (const [method, path, body] of large) {
     const refusal = await ask('tenant', method, path, body)
     expect([refusal.status, refusal.headers.get('retry-after')]).toEqual([429, '9'])
     expect(refusal.json()).toMatchObject({ code: 'rate-limited', outcome: 'not-applied' })
   }
   expect((await ask('ops', 'GET', 'kv/b/new')).status).toBe(404)
+  const small = [
+    ['GET', 'kv/b/k0'],
+    ['PUT', 'kv/b/k0', 1],
+    ['GET', 'kv/b/k0/watch'],
+    ['POST', 'transactions/b', { ops: gets(2) }],
+    ['POST', 'batch', { ops: gets(100).map((one) => ({ ...one, bucket: 'b' })) }],
+  ] as const
+  for (const [method, path, body] of small) expect((await ask('tenant', method, path, body)).status).toBeLessThan(300)
+  // These have used up the balance of small calls too.
+  for (const [method, path, body] of small) expect((await ask('tenant', method, path, body)).status).toBe(429)
   expect(logger.lines).toEqual([])
   expect(traffic.totals()).toMatchObject({ shed: 0, failed: 0 })
-  clock.ms += 9000
-  expect((await ask('tenant', 'GET', 'kv/b/k0')).status).toBe(200)
+  clock.ms += 10_000
+  expect((await ask('tenant', 'GET', 'kv/b')).status).toBe(200)
+})
+
+test('one read of a large value delays no small call, but a second one in its debt does', async () => {
+  const { ask } = await serve()
+  await ask('ops', 'PUT', 'kv/b/large', 'x'.repeat(900_000))
+  const statuses = []
+  for (const key of ['large', 'absent', 'large', 'absent'])
+    statuses.push((await ask('tenant', 'GET', `kv/b/${key}`)).status)
+  expect(statuses).toEqual([200, 404, 200, 429])
+})
+
+test('a batch that is refused for its keys holds no body memory while its refusal is delayed', async () => {
+  const { ask, puts, rate } = await serve()
+  await ask('tenant', 'POST', 'batch', puts(200))
+  const fits = vi.spyOn(BodyBudget.prototype, 'fits')
+  onTestFinished(() => fits.mockRestore())
+  let heldBytes
+  vi.spyOn(rate, 'holdRefusal').mockImplementation(async () => {
+    heldBytes = fits.mock.calls.reduce((sum, [bytes]) => sum + bytes, 0)
+  })
+  expect((await ask('tenant', 'POST', 'batch', puts(200))).status).toBe(429)
+  expect([fits.mock.calls.length > 0, heldBytes]).toEqual([true, 0])
 })
 
 test('listings, snapshots, deletes, transactions, watches and feeds cost about one for each small key', async () => {
@@ -137,11 +177,12 @@ test('listings, snapshots, deletes, transactions, watches and feeds cost about o
   await ask('ops', 'POST', 'batch', puts(200))
   await ask('ops', 'PUT', 'kv/b/large', 'x'.repeat(400 * 1024))
   const { id } = (await ask('ops', 'POST', 'snapshots', { buckets: ['b'] })).json()
+  const charges = vi.spyOn(rate, 'charge')
   const costOf = async (method: string, path: string, body?: unknown): Promise<number> => {
     pay()
+    charges.mockClear()
     expect((await ask('tenant', method, path, body)).status).toBe(200)
-    rate.charge(RATE)
-    return Math.round((rate.debtMs * RATE) / 100_000)
+    return Math.round(charges.mock.calls.reduce((sum, [cost]) => sum + cost, 0) / 100)
   }
   const gets = puts(200).ops.map(({ key }) => ({ op: 'get', key }))
   const hundreds = [
@@ -169,18 +210,21 @@ test.each(['', '&values=true'])(
   },
 )
 
-test('concurrent large listings do not pass together, and concurrent small ones are not refused', async () => {
-  const { ask, puts, pay, loop } = await serve()
+test('concurrent large listings and feed pages do not pass together, and small listings are not refused', async () => {
+  const { ask, puts, pay, loop, rate } = await serve()
   // No deposit lapses and no wait ends, however long a listing takes.
   loop.after = () => {}
-  const passing = async (count: number, query: string): Promise<number> => {
+  vi.spyOn(rate, 'holdRefusal').mockResolvedValue()
+  const passing = async (count: number, path: string): Promise<number> => {
     pay()
-    const answers = await Promise.all(Array.from({ length: count }, () => ask('tenant', 'GET', `kv/b?${query}`)))
+    const answers = await Promise.all(Array.from({ length: count }, () => ask('tenant', 'GET', path)))
     return answers.filter(({ status }) => status === 200).length
   }
+  const { cursor } = (await ask('ops', 'GET', 'changes/b')).json()
   await ask('ops', 'POST', 'batch', puts(200))
-  expect(await passing(4, 'limit=1')).toBe(4)
-  for (let round = 0; round < 2; round++) expect(await passing(16, 'limit=200')).toBe(1)
+  expect(await passing(4, 'kv/b?limit=1')).toBe(4)
+  for (let round = 0; round < 2; round++) expect(await passing(16, 'kv/b?limit=200')).toBe(1)
+  expect(await passing(8, `changes/b?wait=10s&cursor=${cursor as unknown as string}`)).toBe(1)
 })
 
 test('renewals and releases pass in debt and are counted, but no other write passes with them', async () => {
@@ -192,7 +236,7 @@ test('renewals and releases pass in debt and are counted, but no other write pas
   const lease = await ask('tenant', 'GET', 'kv/pages/k', undefined, { 'quorate-lease': '10s' })
   const { id } = (await ask('tenant', 'POST', 'snapshots', { buckets: ['b'] })).json()
   overdraw()
-  const { debtMs } = rate
+  const debtMs = rate.debtMsOf(SMALL)
   const statusOf = async (method: string, path: string, etag: string, body?: unknown) =>
     (await ask('tenant', method, `kv/${path}`, body, { 'if-match': etag })).status
   expect(await statusOf('PUT', 'b/one', one, 2)).toBe(429)
@@ -215,15 +259,17 @@ test('renewals and releases pass in debt and are counted, but no other write pas
     { status: 204 },
   ])
   expect((await ask('tenant', 'POST', 'batch', { ops: ops.slice(0, 1) })).status).toBe(429)
-  expect(rate.debtMs).toBeGreaterThan(debtMs)
+  expect(rate.debtMsOf(SMALL)).toBeGreaterThan(debtMs)
   expect(traffic.totals().shed).toBe(0)
 })
 
 test.each([1, 10])('a flood of calls in the form of releases is spaced out in debt, %i at a time', async (size) => {
-  const { ask, overdraw } = await serve()
+  const { ask, overdraw, loop } = await serve()
   const etag = (await ask('tenant', 'PUT', 'kv/b/k', 1)).headers.get('etag') ?? ''
   await ask('tenant', 'PUT', 'kv/b/k', 2)
-  overdraw()
+  overdraw(1000)
+  const clockAt = performance.now()
+  loop.monotonic = () => performance.now() - clockAt
   const ops = Array.from({ length: size }, () => ({ op: 'delete', bucket: 'b', key: 'k', ifMatch: etag }))
   const statusOfNext = async () =>
     size === 1
@@ -252,11 +298,11 @@ test('a lower rate does not revive a debt that was paid, nor lengthen one', asyn
   overdraw(5)
   clock.ms += 6000
   setRate(RATE / 10)
-  expect(rate.debtMs).toBe(0)
+  expect(rate.debtMsOf(SMALL)).toBe(0)
   rate.charge(RATE)
-  const { debtMs } = rate
+  const debtMs = rate.debtMsOf(SMALL)
   setRate(1)
-  expect(rate.debtMs).toBeCloseTo(debtMs)
+  expect(rate.debtMsOf(SMALL)).toBeCloseTo(debtMs)
 })
 
 test.each(['changes/b', 'kv/b/k/watch'])('a stream of %s is slowed, and follows a change of the rate', async (path) => {
@@ -284,7 +330,7 @@ test('the Redis port delays a pipeline instead of refusing it, and follows a cha
   using redis = await RawClient.connect(respPort)
   await redis.send('AUTH', 'tenant')
   const replies = redis.pipeline(...Array.from({ length: 200 }, () => 'INCR n'))
-  await vi.waitUntil(() => rate.debtMs > 0)
+  await vi.waitUntil(() => rate.debtMsOf(SMALL) > 0)
   expect(node.callers.heaviest(1)[0]?.operations).toBeLessThanOrEqual(RATE)
   setRate(1_000_000)
   clock.ms += 10
@@ -341,10 +387,12 @@ test('the Node client’s feed keeps its page while it waits to read a key that 
 })
 
 test('the Node client reads siblings that need a request each, although every request leaves a debt', async () => {
-  const { node, ask, client, setRate, payAfterRefusals } = await serve()
+  const { node, ask, client, rate, setRate, payAfterRefusals } = await serve()
   await node.putBucket('large', { conflict: 'siblings' })
   for (const fill of 'xy') await ask('ops', 'PUT', 'kv/large/k', fill.repeat(600_000))
   setRate(250)
+  // Without this debt, the first large read would count as a large call.
+  rate.charge(1000, undefined, true)
   const paid = payAfterRefusals()
   const { siblings } = await client().bucket('large').getEntry('k')
   expect(siblings.length).toBe(2)

@@ -60,7 +60,7 @@ function callOf(parts: Parts, request: FastifyRequest): RatedCall {
   const hasEtag = (headers['if-match'] ?? '*') !== '*'
   if (route === LEASE_ROUTE || keepsLock(parts, operation, pathParameter(request, 'bucket') ?? '', hasEtag))
     return { kind: 'renewal' }
-  return { kind: 'keys', bytes, mayIdle: route === WATCH_ROUTE || 'quorate-lease' in headers }
+  return { kind: 'keys', bytes, mayIdle: route === WATCH_ROUTE || (bytes === 0 && 'quorate-lease' in headers) }
 }
 
 /** Whether an operation has the form in which a lock is renewed or released. It cannot store a value. */
