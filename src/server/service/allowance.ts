@@ -4,8 +4,6 @@
 // call holds a *deposit*, an estimate of what it has yet to be charged, and others queue while the deposits cover the
 // balance. A deposit is never charged, so an estimate that is too high only makes calls start one after another.
 
-import type { EventLoop } from './admission.ts'
-
 /** A deposit lapses after this time, because a slower call waits for something and does not load the node. */
 const DEPOSIT_MS_MAX = 250
 /** The queue is checked at least this often, so that it follows a change of the rate. */
@@ -20,6 +18,11 @@ export interface Pass {
   readonly end: () => void
 }
 
+interface Timers {
+  monotonic(): number
+  after(delayMs: number, callback: () => void): void
+}
+
 interface Waiter {
   readonly estimate: number
   readonly outwaitsDebt: boolean
@@ -29,7 +32,7 @@ interface Waiter {
 export class Allowance {
   #perSecond: number
   readonly #isLarge: boolean
-  readonly #loop: EventLoop
+  readonly #loop: Timers
   readonly #waiting = new Set<Waiter>()
   #balance: number
   #refilledAtMs: number
@@ -37,7 +40,7 @@ export class Allowance {
   #deposits = 0
   #isCheckScheduled = false
 
-  constructor(perSecond: number, isLarge: boolean, loop: EventLoop) {
+  constructor(perSecond: number, isLarge: boolean, loop: Timers) {
     this.#perSecond = this.#balance = perSecond
     this.#isLarge = isLarge
     this.#loop = loop
