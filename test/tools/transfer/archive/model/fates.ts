@@ -10,15 +10,19 @@ import {
   type Mode,
   type Model,
   type Place,
-  type Point,
   reaches,
+  type Reading,
   valuesOf,
 } from './model.ts'
 
-/** What the operator has asked for. */
-export interface Undo {
-  readonly earlier: Point
-  readonly later: Point
+export interface Ends {
+  readonly earlier: Reading
+  readonly later: Reading
+}
+
+/** What the operator has asked for. Its own ends have the state of each bucket's ends, and span all their times. */
+export interface Undo extends Ends {
+  readonly endsByBucket: ReadonlyMap<string, Ends>
   readonly buckets: readonly string[]
   readonly prefix?: string | undefined
   readonly keysFrom?: readonly string[] | undefined
@@ -46,22 +50,32 @@ export type BucketFate =
   /** It is absent, and was deleted both within the stretch and after it. */
   | 'unclear'
 
-export function stretchOf({ earlier, later }: Undo): string {
+export function endsOf(undo: Undo, bucket: string): Ends {
+  return undo.endsByBucket.get(bucket) ?? undo
+}
+
+export function stretchOf(undo: Undo, bucket: string): string {
+  const { earlier, later } = endsOf(undo, bucket)
   return `${earlier.startedAtMs} to ${later.startedAtMs}`
 }
 
-export function modeOf({ earlier, later }: Undo, bucket: string): Mode | undefined {
+export function modeOf({ earlier, later }: Ends, bucket: string): Mode | undefined {
   return (earlier.state.get(bucket) ?? later.state.get(bucket))?.settings.conflict
 }
 
 /** The keys of the stretch, within the buckets and the prefix. A record may belong to any prefix. */
-export function keysOf({ earlier, later, buckets, prefix = '' }: Undo): Place[] {
-  return differences(earlier.state, later.state, later.endedAtMs).filter(
-    ({ bucket, key }) => buckets.includes(bucket) && (key.startsWith(prefix) || isRecordKey(key)),
-  )
+export function keysOf(undo: Undo): Place[] {
+  const { buckets, prefix = '' } = undo
+  return buckets.flatMap((name) => {
+    const { earlier, later } = endsOf(undo, name)
+    return differences(earlier.state, later.state, later.endedAtMs).filter(
+      ({ bucket, key }) => bucket === name && (key.startsWith(prefix) || isRecordKey(key)),
+    )
+  })
 }
 
-export function fateOfBucket(model: Model, { earlier, later }: Undo, bucket: string, atMs: number): BucketFate {
+export function fateOfBucket(model: Model, undo: Undo, bucket: string, atMs: number): BucketFate {
+  const { earlier, later } = endsOf(undo, bucket)
   const modes = [earlier, later].flatMap(({ state }) => state.get(bucket)?.settings.conflict ?? [])
   const current = model.stateAt(atMs).get(bucket)
   if (current) return modes[0] === current.settings.conflict ? 'present' : 'other-mode'
@@ -89,7 +103,9 @@ export function fatesOfKey(view: View, place: Place): KeyFate[] {
   return isChosen(view.undo, place) ? fates : [...new Set(fates.map((fate) => (fate === 'back' ? fate : 'left')))]
 }
 
-export function isChosen({ earlier, later, buckets, prefix = '', keysFrom, prune }: Undo, place: Place): boolean {
+export function isChosen(undo: Undo, place: Place): boolean {
+  const { buckets, prefix = '', keysFrom, prune } = undo
+  const { earlier, later } = endsOf(undo, place.bucket)
   const wasCreated = valuesOf(earlier.state, place, later.endedAtMs).length === 0
   const isInRange = buckets.includes(place.bucket) && place.key.startsWith(prefix)
   return isInRange && (prune || !wasCreated) && (keysFrom?.includes(place.key) ?? true)
@@ -97,7 +113,7 @@ export function isChosen({ earlier, later, buckets, prefix = '', keysFrom, prune
 
 /** Whether a key that nobody has written proves that none of these runs has committed its transaction. */
 function showsNoCommit({ model, undo, atMs, nowMs }: View, bucket: string, runs: readonly Author[]): boolean {
-  const writes = model.writesBetween(undo.later.startedAtMs, atMs)
+  const writes = model.writesBetween(endsOf(undo, bucket).later.startedAtMs, atMs)
   return keysOf(undo).some(
     (place) =>
       place.bucket === bucket &&
@@ -110,7 +126,7 @@ function showsNoCommit({ model, undo, atMs, nowMs }: View, bucket: string, runs:
 
 function fatesIfChosen(view: View, place: Place): KeyFate[] {
   const { model, undo, author, atMs, nowMs } = view
-  const { earlier, later } = undo
+  const { earlier, later } = endsOf(undo, place.bucket)
   const mode = modeOf(undo, place.bucket)
   const held = valuesOf(model.stateAt(atMs), place, nowMs)
   const wanted = valuesOf(earlier.state, place, nowMs)
@@ -119,10 +135,12 @@ function fatesIfChosen(view: View, place: Place): KeyFate[] {
     return isBack ? ['changed', 'back'] : ['changed']
 
   const writes = model.writesBetween(later.startedAtMs, atMs).filter((write) => reaches(write, place))
-  const isOwn = (one: Author): boolean => one.stretch === stretchOf(undo)
+  const isOwn = (one: Author): boolean => one.stretch?.(place.bucket) === stretchOf(undo, place.bucket)
   if (writes.every((write) => isOwn(write.author))) return [isBack ? 'back' : 'due']
 
-  const pointsSince = model.points.filter((point) => point.startedAtMs > later.startedAtMs && point.endedAtMs < atMs)
+  const pointsSince = model.points.filter(
+    (point) => point.startedAtMs > later.startedAtMs && point.endedAtMs < atMs && !point.repeats.has(place.bucket),
+  )
   const isVisible = [...pointsSince, { state: model.stateAt(atMs), endedAtMs: nowMs }].some(
     ({ state, endedAtMs }) => !areSame(valuesOf(state, place, endedAtMs), valuesOf(later.state, place, endedAtMs)),
   )

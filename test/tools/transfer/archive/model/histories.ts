@@ -5,8 +5,10 @@ import * as fc from 'fast-check'
 import type { Mode, Place, Settings } from './model.ts'
 
 export const SECOND_MS = 1000
+export const MINUTE_MS = 60_000
 export const HOUR_MS = 3_600_000
 export const DAY_MS = 86_400_000
+export const WEEK_MS = 604_800_000
 
 export const TENANT = 'acme.'
 const BUCKETS = [`${TENANT}0`, `${TENANT}1`, 'globex.2']
@@ -40,6 +42,20 @@ export type ApplicationWrite = KeyWrite | Transfer | BucketWrite
 export interface Wait {
   readonly type: 'wait'
   readonly ms: number
+}
+
+/** From now on, all reads of the bucket fail, or those of its feed, or none. The application still writes it. */
+export interface Outage {
+  readonly type: 'outage'
+  readonly bucket: string
+  readonly reads: 'all' | 'feed' | 'none'
+}
+
+/** How often `archive --once` runs, and its flags. */
+export interface Schedule {
+  readonly everyMs: number
+  readonly keepAllMs: number
+  readonly keepMs: number
 }
 
 /** The `count`-th call of one kind that a command makes. Most requests are GETs, so `post` counts all the others, and `write` those that change the cluster. */
@@ -87,13 +103,22 @@ export interface UndoStep {
 
 export interface RestoreStep {
   readonly type: 'restore'
-  readonly at: number
+  readonly at: number | 'each'
+  /** How long after the point's end `--at` is, as far as the next point allows. */
+  readonly lateMs?: number
+  /** Whether to pass `--bucket '*'`, if every bucket of the point can be restored. */
+  readonly hasPattern?: boolean
   readonly stop?: Stop | undefined
 }
 
 export type Step =
   | ApplicationWrite
   | Wait
+  | Outage
+  /** Only the commands' clock jumps. */
+  | { readonly type: 'jump'; readonly ms: number }
+  /** Runs `archive` with a `--keep` that it must refuse. */
+  | { readonly type: 'mistyped-keep'; readonly keep: string }
   | PointStep
   | UndoStep
   | RestoreStep
@@ -104,6 +129,8 @@ export interface History {
   readonly buckets: readonly Bucket[]
   /** The history begins this long before midnight in UTC. */
   readonly beforeMidnightMs: number
+  /** Without one, `archive` runs at any time and with its defaults. */
+  readonly schedule?: Schedule | undefined
   readonly steps: readonly Step[]
 }
 
@@ -190,7 +217,8 @@ const anyStop: fc.Arbitrary<Stop> = fc
   .tuple(weighted([3, anyRequest], [1, callOf('directory', 14)]), fc.boolean())
   .map(([call, isApplied]) => ({ ...call, isApplied }))
 
-function stepsOf(buckets: readonly Bucket[]): fc.Arbitrary<Step[]> {
+/** The steps of which the histories of these buckets are made. */
+function partsOf(buckets: readonly Bucket[]) {
   const names = buckets.map(({ name }) => name)
   const keyWrite = fc.oneof(...buckets.map(keyWritesOf))
   const bucketWrite = fc.oneof(...buckets.map(bucketWritesOf))
@@ -234,12 +262,22 @@ function stepsOf(buckets: readonly Bucket[]): fc.Arbitrary<Step[]> {
     [5, undoOf(weighted([2, fc.constant(0)], [1, fc.nat(20)]), duringUndo)],
     [1, undoOf(is('now'), duringPoint)],
   )
-  const restore = fc.record<RestoreStep>({ type: is('restore'), at: fc.nat(20), stop: oneIn(4, anyStop) })
+  const restore = fc.record<RestoreStep>({
+    type: is('restore'),
+    at: fc.nat(20),
+    lateMs: fc.constantFrom(0, 0, 1, 3 * MINUTE_MS),
+    hasPattern: fc.boolean(),
+    stop: oneIn(4, anyStop),
+  })
   const history = fc.record({ type: is('history'), bucket: is(...names), key: anyKey })
   // A chain gets another level after 16 points.
   const burst = fc.record({ type: is('burst'), writes: upTo(19, keyWrite, 17) })
   const afterwards = weighted<Step>([8, change], [3, point], [3, undo], [2, restore], [2, history])
+  return { keyWrite, bucketWrite, change, point, duringUndo, undoOf, undo, restore, burst, afterwards }
+}
 
+function stepsOf(buckets: readonly Bucket[]): fc.Arbitrary<Step[]> {
+  const { keyWrite, change, point, duringUndo, undoOf, undo, burst, afterwards } = partsOf(buckets)
   // Each history has a stretch with changes, and an undo after it.
   const parts = fc.tuple(
     upTo(6, keyWrite),
@@ -300,13 +338,115 @@ function overlap(one: KeyWrite | Transfer, other: KeyWrite | Transfer): boolean 
   return 'key' in one && 'key' in other ? one.key === other.key : one.type === other.type
 }
 
-export const anyHistory: fc.Arbitrary<History> = fc
-  .tuple(fc.constantFrom(1, 1, 1, 2, 2, 3), upTo(3, anyMode.chain(settingsOf), 3))
-  .map(([count, all]) => all.slice(0, count).map((settings, at) => ({ name: BUCKETS[at]!, settings })))
-  .chain((buckets) =>
-    fc.record({
-      buckets: fc.constant(buckets),
-      beforeMidnightMs: fc.constantFrom(12 * HOUR_MS, 12 * HOUR_MS, 2 * SECOND_MS, 4 * SECOND_MS),
-      steps: stepsOf(buckets),
-    }),
+/** Some points are taken while a bucket is unreadable, and the other commands run during the outage and after it. */
+function outageStepsOf(buckets: readonly Bucket[]): fc.Arbitrary<Step[]> {
+  const { keyWrite, bucketWrite, point, undo, restore, burst, afterwards } = partsOf(buckets)
+  const names = buckets.map(({ name }) => name)
+  const outage = fc.record<Outage>({ type: is('outage'), bucket: is(...names), reads: is('all', 'all', 'all', 'feed') })
+  const recovery = names.map((bucket): Step => ({ type: 'outage', bucket, reads: 'none' }))
+  const wait = fc.record<Wait>({ type: is('wait'), ms: fc.constantFrom(10 * SECOND_MS, 3 * MINUTE_MS, DAY_MS) })
+  const changes = upTo(3, weighted<Step>([8, keyWrite], [2, bucketWrite], [2, wait]), 1)
+  const halfway = fc.record<PointStep>({
+    type: is('point'),
+    meanwhile: fc.record({ before: callOf('request', 16), steps: fc.tuple(outage) }),
+  })
+  const beginning = weighted<Step[]>([2, fc.tuple(outage, point)], [1, fc.tuple(halfway)])
+  return fc
+    .tuple(
+      upTo(5, keyWrite, 2),
+      weighted<Step[]>([4, fc.tuple(point, changes).map((steps) => steps.flat())], [1, fc.constant([])]),
+      beginning,
+      changes,
+      oneIn(12, burst),
+      weighted<Step[]>([3, fc.tuple(point)], [1, beginning]),
+      upTo(1, weighted<Step>([1, undo], [1, restore])),
+      fc.constant(recovery),
+      oneIn(3, changes),
+      weighted<Step[]>([3, fc.tuple(point)], [1, fc.constant([])]),
+      undo,
+      restore,
+      upTo(1, afterwards),
+    )
+    .map((steps) => steps.flat().filter((step) => step !== undefined))
+}
+
+/** Files come to their time within about ten points of each, except in the first two. */
+const SCHEDULES: readonly Schedule[] = [
+  { everyMs: MINUTE_MS, keepAllMs: 3 * MINUTE_MS, keepMs: 2 * DAY_MS },
+  { everyMs: HOUR_MS, keepAllMs: 2 * DAY_MS, keepMs: 3 * DAY_MS },
+  { everyMs: 8 * HOUR_MS, keepAllMs: 8 * HOUR_MS, keepMs: DAY_MS },
+  { everyMs: 12 * HOUR_MS, keepAllMs: DAY_MS, keepMs: 2 * DAY_MS },
+  { everyMs: DAY_MS, keepAllMs: HOUR_MS, keepMs: 3 * DAY_MS },
+  { everyMs: DAY_MS, keepAllMs: 3 * DAY_MS, keepMs: 2 * DAY_MS },
+  { everyMs: 3 * DAY_MS, keepAllMs: 2 * DAY_MS, keepMs: 10 * DAY_MS },
+  { everyMs: WEEK_MS, keepAllMs: 2 * DAY_MS, keepMs: 2 * WEEK_MS },
+  { everyMs: WEEK_MS, keepAllMs: 2 * DAY_MS, keepMs: 20 * DAY_MS },
+]
+
+/** No value expires here, because a command with a wrong clock cannot know which ones have. */
+function scheduledStepsOf(buckets: readonly Bucket[], { everyMs }: Schedule): fc.Arbitrary<Step[]> {
+  const parts = partsOf(buckets)
+  const write = weighted<ApplicationWrite>(
+    [8, parts.keyWrite],
+    [1, fc.constant({ type: 'clear-bucket', bucket: BUCKETS[0]! })],
+  ).map((one): Step => ({
+    ...one,
+    ...('key' in one && { livesMs: null }),
+    ...('accounts' in one && { hasIdempotencyKey: false }),
+  }))
+  const undo = parts.undo.map((one): Step => ({ ...one, meanwhile: undefined }))
+  const spanMs = fc.constantFrom(5 * HOUR_MS, 3 * DAY_MS, 400 * DAY_MS)
+  const jumpMs = fc.tuple(spanMs, fc.constantFrom(1, -1)).map(([ms, sign]) => sign * (ms + 17 * MINUTE_MS))
+  const event = weighted<Step>(
+    [6, undo],
+    [2, fc.record({ type: is('wait'), ms: spanMs })],
+    [3, fc.record({ type: is('jump'), ms: jumpMs })],
+    [1, fc.record({ type: is('mistyped-keep'), keep: is('30', '6m') })],
+    [2, fc.record({ type: is('outage'), bucket: is(BUCKETS[0]!), reads: is('all', 'none') })],
   )
+  const half: Step = { type: 'wait', ms: everyMs / 2 }
+  const interval = fc
+    .tuple(upTo(2, write), oneIn(4, event))
+    .map(([writes, one]): Step[] => [...writes, half, ...(one ? [one] : []), half, { type: 'point' }])
+  const recovery: Step = { type: 'outage', bucket: BUCKETS[0]!, reads: 'none' }
+  return fc
+    .tuple(upTo(3, write, 1), upTo(12, interval, 8))
+    .map(([writes, intervals]) => [
+      ...writes,
+      { type: 'point' },
+      ...intervals.flat(),
+      recovery,
+      { type: 'restore', at: 'each' },
+    ])
+}
+
+function anyBuckets(counts: readonly number[], settings: fc.Arbitrary<Settings>): fc.Arbitrary<Bucket[]> {
+  return fc
+    .tuple(fc.constantFrom(...counts), upTo(3, settings, 3))
+    .map(([count, all]) => all.slice(0, count).map((one, at) => ({ name: BUCKETS[at]!, settings: one })))
+}
+
+function historyOf(
+  buckets: readonly Bucket[],
+  steps: fc.Arbitrary<Step[]>,
+  schedule?: Schedule,
+): fc.Arbitrary<History> {
+  return fc.record({
+    buckets: fc.constant(buckets),
+    beforeMidnightMs: fc.constantFrom(12 * HOUR_MS, 12 * HOUR_MS, 2 * SECOND_MS, 4 * SECOND_MS),
+    schedule: fc.constant(schedule),
+    steps,
+  })
+}
+
+const anySettings = anyMode.chain(settingsOf)
+const lastingSettings = anySettings.map(({ ttlSeconds: _ttl, ...settings }) => settings as Settings)
+
+/** The kinds of history, by what they are about. */
+export const HISTORIES: Record<'undos' | 'outages' | 'schedules', fc.Arbitrary<History>> = {
+  undos: anyBuckets([1, 1, 1, 2, 2, 3], anySettings).chain((buckets) => historyOf(buckets, stepsOf(buckets))),
+  outages: anyBuckets([1, 2, 2, 3], anySettings).chain((buckets) => historyOf(buckets, outageStepsOf(buckets))),
+  schedules: fc
+    .tuple(anyBuckets([1, 1, 2], lastingSettings), fc.constantFrom(...SCHEDULES))
+    .chain(([buckets, schedule]) => historyOf(buckets, scheduledStepsOf(buckets, schedule), schedule)),
+}

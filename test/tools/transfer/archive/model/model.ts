@@ -36,8 +36,8 @@ export interface Place {
 
 /** The application, or one run of a command. */
 export interface Author {
-  /** For an undo, this names its two points. */
-  stretch?: string
+  /** For an undo, this names a bucket's two points. */
+  stretch?: (bucket: string) => string
   /** For an undo, whether its flags choose the key. */
   chooses?: (place: Place) => boolean
 }
@@ -53,15 +53,34 @@ export interface Write {
   readonly readAtMs?: number | undefined
 }
 
-export interface Point {
+/** The model has true times. The clock of a command that began then was `skewMs` ahead. */
+export interface Moment {
   readonly startedAtMs: number
+  readonly skewMs: number
+}
+
+export interface Reading extends Moment {
   readonly endedAtMs: number
   readonly state: State
 }
 
+export interface Point extends Reading {
+  readonly file: string
+  readonly isDaily: boolean
+  /** For each bucket that it repeats, the start of the last point that read it, or null if none did. */
+  readonly repeats: ReadonlyMap<string, number | null>
+}
+
 export class Model {
   readonly writes: Write[] = []
-  readonly points: Point[] = []
+  /** The points that the archive has now. */
+  points: Point[] = []
+  /** Those and the ones that it has dropped. */
+  readonly pointsEver: Point[] = []
+  /** The files in the archive that belong to no point, and when each appeared. */
+  readonly otherFiles: Map<string, Moment> = new Map()
+  /** When the commands' clock last jumped. */
+  jumpedAtMs = 0
   /** The runs of `undo` that were allowed to write. */
   readonly undos: Author[] = []
 

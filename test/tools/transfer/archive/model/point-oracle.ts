@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { isRecordKey } from '../../../../../src/support/prefix-scope.ts'
 import type { Ran } from '../../../cli/fake-node.ts'
 import { keysOf, type Undo } from './fates.ts'
+import { MINUTE_MS } from './histories.ts'
 import {
   areSame,
   differences,
@@ -12,17 +13,23 @@ import {
   type Model,
   type Place,
   type Point,
+  type Reading,
+  type State,
   type Values,
   valuesIn,
   valuesOf,
 } from './model.ts'
 import { sumOf } from './undo-oracle.ts'
 import { named, shown, type Violations } from './violation.ts'
+import type { Run } from './world.ts'
 
 /** What `history DIR BUCKET KEY --json` prints. */
 export type KeyHistory = readonly (Line & { readonly startedAt: string })[]
 
-export function valuesAt(history: KeyHistory, { startedAtMs, endedAtMs }: Omit<Point, 'state'>): Values {
+export function valuesAt(
+  history: KeyHistory,
+  { startedAtMs, endedAtMs }: Pick<Reading, 'startedAtMs' | 'endedAtMs'>,
+): Values {
   const row = history.findLast(({ startedAt }) => Date.parse(startedAt) <= startedAtMs)
   return liveAt(endedAtMs, row === undefined ? [] : valuesIn(row))
 }
@@ -31,17 +38,45 @@ export function* judgeSuccess(command: string, { status, stderr }: Ran): Violati
   if (status !== 0) yield ['points', `${command} failed with status ${status}: ${stderr}`]
 }
 
+/** The buckets that were unreadable while a point was taken. */
+export interface Unreadable {
+  readonly throughout: readonly string[]
+  readonly atTimes: readonly string[]
+}
+
+/** `point` is the one that the run of `archive --once` has added. */
+export function* judgeArchiveRun(run: Ran, point: Point | undefined, { atTimes }: Unreadable): Violations {
+  const rule = atTimes.length > 0 ? 'repeats' : 'points'
+  if (point === undefined) yield [rule, `archive added no point, and exited with ${run.status}: ${run.stderr}`]
+  else if (run.status !== (point.repeats.size > 0 ? 4 : 0))
+    yield [rule, `archive repeated [${[...point.repeats.keys()].join(', ')}], but exited with ${run.status}`]
+}
+
+export function* judgeRepeats(model: Model, point: Point, { throughout, atTimes }: Unreadable): Violations {
+  for (const bucket of point.repeats.keys())
+    if (!atTimes.includes(bucket)) yield ['repeats', `the point repeats "${bucket}", which was readable`]
+  for (const bucket of throughout)
+    if (model.stateAt(point.startedAtMs).has(bucket) && !point.repeats.has(bucket))
+      yield ['repeats', `history does not show that the point repeats "${bucket}"`]
+}
+
+/** `reason` says why no two points fit the stretch. */
+export function* judgeRefusal(model: Model, command: string, run: Ran | Run, reason: string): Violations {
+  const hasWritten = 'author' in run && model.writes.some(({ author }) => author === run.author)
+  if (hasWritten || run.status === 0) yield ['repeats', `${command} went ahead, although ${reason}`]
+}
+
 /** A key that was written while the point was taken may have any of its states from that time. */
-export function* judgePoint(model: Model, { startedAtMs, endedAtMs, state }: Point): Violations {
+export function* judgePoint(model: Model, { startedAtMs, endedAtMs, state, repeats }: Point): Violations {
   const first = model.stateAt(startedAtMs)
   const states = [first, ...model.writesBetween(startedAtMs, endedAtMs).map(({ after }) => after)]
-  for (const place of differences(first, state, endedAtMs)) {
+  for (const place of differences(first, state, endedAtMs).filter(({ bucket }) => !repeats.has(bucket))) {
     const values = valuesOf(state, place, endedAtMs)
     if (!states.some((one) => areSame(valuesOf(one, place, endedAtMs), values)))
       yield ['points', `the point has ${shown(values)} for ${named(place)}, which the key did not have then`]
   }
   for (const bucket of state.keys())
-    if (sumOf(state, bucket) !== sumOf(first, bucket))
+    if (!repeats.has(bucket) && sumOf(state, bucket) !== sumOf(first, bucket))
       yield ['points', `the point has half a transaction of "${bucket}"`]
 }
 
@@ -61,7 +96,42 @@ export function* judgeKeyList(undo: Undo, { status, stdout, stderr }: Ran): Viol
     yield ['5', `history --keys lists [${listed.join(', ')}], but [${wanted.join(', ')}] differ`]
 }
 
-export function* judgeRestore({ state }: Model, point: Point, buckets: readonly string[], nowMs: number): Violations {
+export interface Restore {
+  readonly point: Point
+  readonly buckets: readonly string[]
+  /** How long after the point's end `--at` is. */
+  readonly lateMs: number
+  /** The cluster before the command. */
+  readonly before: State
+}
+
+export function* judgeRestore(model: Model, restore: Restore, run: Run): Violations {
+  const { point, buckets, lateMs, before } = restore
+  const held = buckets.filter((bucket) => point.state.has(bucket))
+  const readAtMsOf = (bucket: string): number => point.repeats.get(bucket) ?? point.startedAtMs
+  const isStale = (bucket: string): boolean =>
+    lateMs > 0 && point.endedAtMs + lateMs - readAtMsOf(bucket) > 2 * MINUTE_MS
+  const stale = held.find(isStale)
+  if (stale !== undefined)
+    return yield* judgeRefusal(model, 'restore', run, `"${stale}" is over two minutes older than --at`)
+
+  const unread = buckets.filter((bucket) => !point.state.has(bucket))
+  for (const bucket of unread)
+    if (
+      differences(before, model.state, run.endedAtMs).some((place) => place.bucket === bucket) ||
+      before.has(bucket) !== model.state.has(bucket)
+    )
+      yield ['repeats', `restore took "${bucket}", which the point could not read, for a deleted bucket`]
+  for (const bucket of buckets)
+    if (point.repeats.has(bucket) && !run.stderr.includes(bucket) && run.status === 0)
+      yield ['repeats', `restore does not say that "${bucket}" is not current in the point`]
+  // A restore may refuse a bucket that it has nothing for.
+  if (unread.length > 0 && run.status !== 0) return
+  yield* judgeSuccess('restore', run)
+  yield* judgeRestored(model, point, held, run.endedAtMs)
+}
+
+function* judgeRestored({ state }: Model, point: Point, buckets: readonly string[], nowMs: number): Violations {
   for (const place of differences(point.state, state, nowMs).filter(({ bucket }) => buckets.includes(bucket))) {
     const [held, wanted] = [valuesOf(state, place, nowMs), valuesOf(point.state, place, nowMs)]
     // A counter that exists keeps its expiry.

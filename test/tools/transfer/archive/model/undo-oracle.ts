@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { isRecordKey } from '../../../../../src/support/prefix-scope.ts'
-import { fateOfBucket, fatesOfKey, type KeyFate, keysOf, modeOf, type Undo, type View } from './fates.ts'
+import { endsOf, fateOfBucket, fatesOfKey, type KeyFate, keysOf, modeOf, type Undo, type View } from './fates.ts'
 import { ACCOUNTS, SECOND_MS } from './histories.ts'
 import {
   amountOf,
@@ -121,11 +121,12 @@ function* judgeKeyWrite(job: UndoRun, write: Write, place: Place): Violations {
     model.writesBetween(timeMs, write.atMs).filter((one) => reaches(one, place))
 
   if (!keysOf(undo).some((one) => isDeepStrictEqual(one, place))) {
-    const isLater = writesSince(undo.later.startedAtMs).length > 0
+    const isLater = writesSince(endsOf(undo, place.bucket).later.startedAtMs).length > 0
     return yield [isLater ? '2' : '3', `${deed}, although it is not among the keys of the stretch`]
   }
   const wasPutBack = writesSince(job.firstStartedAtMs).some(
-    (one) => one.author.stretch === run.author.stretch && valuesIn(one.after).length > 0,
+    (one) =>
+      one.author.stretch?.(place.bucket) === run.author.stretch?.(place.bucket) && valuesIn(one.after).length > 0,
   )
   if (mode === 'counter' && wasPutBack && after.length > 0 && before.length > 0)
     return yield ['4', `${deed}, and so put the counter back twice`]
@@ -228,7 +229,11 @@ function* judgeSummary(job: UndoRun): Violations {
     if (run.status === 0) yield ['reports', 'undo has printed no summary']
     return
   }
-  if (Date.parse(from ?? '') !== undo.earlier.startedAtMs || Date.parse(to ?? '') !== undo.later.endedAtMs)
+  const { earlier, later } = undo
+  if (
+    Date.parse(from ?? '') !== earlier.startedAtMs + earlier.skewMs ||
+    Date.parse(to ?? '') !== later.endedAtMs + later.skewMs
+  )
     yield ['reports', `undo names the stretch from ${from} to ${to}, which is not that of its two points`]
   const written = keysOf(undo).filter((place) => ownWrites(job).some((write) => reaches(write, place)))
   if (written.length > 0 && backup === undefined) yield ['reports', 'undo names no backup']
@@ -243,7 +248,7 @@ function fatesDuring(job: UndoRun, place: Place): { fates: KeyFate[]; isRaced: b
   const { startedAtMs, endedAtMs } = job.run
   const races = othersWrites(job).filter((write) => reaches(write, place))
   // With `--to now`, the later point is taken during the run.
-  const start = viewAt(job, Math.max(startedAtMs, job.undo.later.startedAtMs))
+  const start = viewAt(job, Math.max(startedAtMs, endsOf(job.undo, place.bucket).later.startedAtMs))
   const views = [start, { ...start, nowMs: endedAtMs }, ...races.map(({ atMs }) => viewAt(job, atMs + 1))]
   const fates = views.flatMap((view) => fatesOfKey(view, place))
   // A write fails the condition of undo's own, even if it leaves the values as they are.

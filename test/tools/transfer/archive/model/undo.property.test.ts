@@ -1,25 +1,38 @@
 // Plays random histories of writes and of `archive`, `history`, `undo` and `restore`, and judges them by a model.
 //
-// Read `histories.ts` and `model.ts` first. `player.ts` plays a history in `world.ts`, and the two oracles judge it.
-// UNDO_MODEL_RUNS sets the number of histories. UNDO_MODEL_RULES, such as "1,points", checks only those of `RULES`.
+// Read `histories.ts` and `model.ts` first. `player.ts` plays a history in `world.ts`, and the three oracles judge it.
+// UNDO_MODEL_RUNS sets the number of histories of each kind.
+// UNDO_MODEL_RULES, such as "1,points", checks only those of `RULES`.
 
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { runDetailsOf } from '../../../../run-details.ts'
 import { IS_RELEASE, TEST_MS_MAX } from '../../../../suites.ts'
-import { anyHistory, HOUR_MS, type Step, type UndoStep } from './histories.ts'
+import { HISTORIES, type History, HOUR_MS, type Step, type UndoStep } from './histories.ts'
 import type { Mode } from './model.ts'
 import { Player } from './player.ts'
 import { type Rule, RULES } from './violation.ts'
 import { World } from './world.ts'
 
-const RUNS = Number(process.env['UNDO_MODEL_RUNS'] ?? (IS_RELEASE ? 500 : 50))
+const KINDS = [
+  { kind: 'undos', runs: 50 },
+  { kind: 'outages', runs: 14 },
+  { kind: 'schedules', runs: 8 },
+] as const
 /** The number of smaller histories that are tried after a failure. */
 const SHRINKS_MAX = Number(process.env['UNDO_MODEL_SHRINKS'] ?? 150)
 const CHECKED = process.env['UNDO_MODEL_RULES']?.split(',') ?? Object.keys(RULES)
 const HISTORY_MS_MAX = 5000
 
-test('the commands of an archive keep their rules', { timeout: TEST_MS_MAX + RUNS * HISTORY_MS_MAX }, async () => {
+for (const { kind, runs } of KINDS) {
+  const numRuns = Number(process.env['UNDO_MODEL_RUNS'] ?? (IS_RELEASE ? 10 * runs : runs))
+  const timeout = TEST_MS_MAX + numRuns * HISTORY_MS_MAX
+  test(`the commands of an archive keep their rules in histories of ${kind}`, { timeout }, () =>
+    check(HISTORIES[kind], numRuns),
+  )
+}
+
+async function check(anyHistory: fc.Arbitrary<History>, runs: number): Promise<void> {
   const unknown = CHECKED.find((name) => !(name in RULES))
   if (unknown !== undefined)
     throw new Error(`UNDO_MODEL_RULES takes ${Object.keys(RULES).join(', ')} (got "${unknown}")`)
@@ -34,9 +47,9 @@ test('the commands of an archive keep their rules', { timeout: TEST_MS_MAX + RUN
     broken = rule
     throw new Error(`Rule ${rule} (${RULES[rule]}) is broken: ${message}\n\n${world.log.join('\n')}`)
   })
-  const { failed, numRuns, seed, errorInstance } = await runDetailsOf(property, { numRuns: RUNS })
+  const { failed, numRuns, seed, errorInstance } = await runDetailsOf(property, { numRuns: runs })
   if (failed) throw new Error(`History ${numRuns} of seed ${seed} fails.`, { cause: errorInstance })
-})
+}
 
 const POINT: Step = { type: 'point' }
 const UNDO: UndoStep = {

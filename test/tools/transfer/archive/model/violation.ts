@@ -10,6 +10,8 @@ export const RULES = {
   '5': 'the operator can see the keys and choose',
   reports: 'undo reports and saves what it changes, and a dry run changes nothing',
   points: 'each point has the state of its time, which history shows and restore loads',
+  retention: 'a file stays for its time, and goes within one interval and a day of it',
+  repeats: 'an unreadable bucket holds up no other, and no command takes it for a current or a deleted one',
 } as const
 
 export type Rule = keyof typeof RULES

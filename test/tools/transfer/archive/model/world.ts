@@ -1,4 +1,4 @@
-// The world in which histories are played: one node, one archive and one clock. It runs the application's writes and the
+// The world in which histories are played: one node, one archive and their clocks. It runs the application's writes and the
 // real commands, and records in the model what each of them has done to the cluster.
 //
 // `Date` stands still, for the node too, except that each write and each request takes a millisecond.
@@ -8,17 +8,26 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { gunzipSync } from 'node:zlib'
-import { onTestFinished, vi } from 'vitest'
+import { onTestFinished } from 'vitest'
 import { createHttpServer } from '../../../../../src/server/http/server.ts'
 import { SystemClock } from '../../../../../src/server/io/system-clock.ts'
 import type { PageHead } from '../../../../../src/support/export-record.ts'
 import { CommandError } from '../../../../../src/tools/command/exit-status.ts'
 import { startNode, type TestNode } from '../../../../server/http/in-memory-node.ts'
 import { send } from '../../../../system/integration/stored-values.ts'
-import { agreeIfAsked, type Ran } from '../../../cli/fake-node.ts'
+import { agreeIfAsked, type Ran, runCli } from '../../../cli/fake-node.ts'
 import { apply } from './application.ts'
 import { effectOf, type Interceptor, interceptCalls } from './calls.ts'
-import { type ApplicationWrite, type Call, DAY_MS, type History, SECOND_MS, type Stop } from './histories.ts'
+import { Clock } from './clock.ts'
+import {
+  type ApplicationWrite,
+  type Call,
+  DAY_MS,
+  type History,
+  type Outage,
+  SECOND_MS,
+  type Stop,
+} from './histories.ts'
 import {
   type Author,
   type BucketState,
@@ -30,6 +39,7 @@ import {
   valuesIn,
   type Write,
 } from './model.ts'
+import { refusalOf } from './outages.ts'
 
 export interface Run extends Ran {
   readonly author: Author
@@ -58,6 +68,8 @@ export class World {
   model: Model = new Model()
   /** What has happened in this history, for the report of a failure. */
   log: string[] = []
+  readonly outages: Map<string, Outage['reads']> = new Map()
+  readonly clock: Clock
   readonly #node: TestNode
   readonly #scratch: string
   #buckets: readonly string[] = []
@@ -65,12 +77,11 @@ export class World {
 
   /** The world ends with the test. */
   static async start(): Promise<World> {
-    vi.setSystemTime(Date.UTC(2030, 0, 1))
-    onTestFinished(() => void vi.useRealTimers())
+    const clock = new Clock()
     const node = await startNode({ clock: new SystemClock(), partitions: 2 })
     const server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null })
     const scratch = mkdtempSync(join(existsSync(MEMORY_DIRECTORY) ? MEMORY_DIRECTORY : tmpdir(), 'quorate-model-'))
-    const world = new World(node, server.address, scratch)
+    const world = new World(clock, node, server.address, scratch)
     const interception = interceptCalls(world.directory, () => world.#interceptor)
     onTestFinished(async () => {
       interception[Symbol.dispose]()
@@ -80,7 +91,8 @@ export class World {
     return world
   }
 
-  private constructor(node: TestNode, url: string, scratch: string) {
+  private constructor(clock: Clock, node: TestNode, url: string, scratch: string) {
+    this.clock = clock
     this.#node = node
     this.url = url
     this.#scratch = scratch
@@ -95,12 +107,14 @@ export class World {
     this.model = new Model()
     this.log = []
     this.#buckets = buckets.map(({ name }) => name)
-    vi.setSystemTime((Math.floor(Date.now() / DAY_MS) + 2) * DAY_MS - beforeMidnightMs)
+    this.outages.clear()
+    this.clock.skewMs = 0
+    this.clock.nowMs = (Math.floor(Date.now() / DAY_MS) + 2) * DAY_MS - beforeMidnightMs
     for (const { name, settings } of buckets) await this.write({ type: 'create-bucket', bucket: name, settings })
   }
 
   pass(ms: number): void {
-    vi.setSystemTime(Date.now() + ms)
+    this.clock.nowMs += ms
   }
 
   passToNextSecond(): void {
@@ -121,6 +135,15 @@ export class World {
     this.pass(1)
   }
 
+  unreadable(): string[] {
+    return [...this.outages].flatMap(([bucket, reads]) => (reads === 'all' ? bucket : []))
+  }
+
+  /** Runs `quorate history` on the archive. */
+  history(...words: string[]): Promise<Ran> {
+    return this.clock.asCommand(() => runCli(['history', this.directory, ...words]))
+  }
+
   /** Runs a command on a terminal, and agrees if it asks. */
   async run(words: readonly string[], { stop, meanwhile }: Disturbances = {}): Promise<Run> {
     const author: Author = {}
@@ -130,11 +153,12 @@ export class World {
     let readAtMs: number | undefined
     const isNow = (call: Call | 'answer' | undefined, kinds: readonly Call['kind'][]): boolean =>
       typeof call === 'object' && kinds.includes(call.kind) && counts[call.kind] === call.count
+    const work = async (): Promise<void> => meanwhile && this.clock.withTrueTime(meanwhile.work)
     const step = async <Result>(kinds: readonly Call['kind'][], effect: () => Promise<Result>): Promise<Result> => {
       for (const kind of kinds) counts[kind]++
-      if (!hasDied && isNow(meanwhile?.before, kinds)) await meanwhile?.work()
+      if (!hasDied && isNow(meanwhile?.before, kinds)) await work()
       const dies = isNow(stop, kinds)
-      const result = hasDied || (dies && !stop?.isApplied) ? undefined : await effect()
+      const result = hasDied || (dies && !stop?.isApplied) ? undefined : await this.clock.withTrueTime(effect)
       hasDied ||= dies
       if (hasDied) throw new CommandError('the process has died')
       return result as Result
@@ -150,7 +174,7 @@ export class World {
         if (effectOf(request) === 'writes') kinds.push('write')
         const effect = async () => {
           this.pass(1)
-          const reply = await sendRequest()
+          const reply = refusalOf(this.outages, request) ?? (await sendRequest())
           if (method === 'POST' && path.split('?')[0] === '/v1/snapshots' && reply.ok && reply.status < 300)
             snapshots.push((JSON.parse(reply.body.toString()) as { id: string }).id)
           if (effectOf(request) === 'reads-keys') readAtMs = Date.now()
@@ -168,16 +192,23 @@ export class World {
     const startedAtMs = Date.now()
     const outer = this.#interceptor
     this.#interceptor = interceptor
-    const onQuestion = async (): Promise<void> => (meanwhile?.before === 'answer' ? meanwhile.work() : undefined)
-    const ran = await agreeIfAsked(onQuestion, [...words, '--url', this.url]).finally(async () => {
-      await turn
-      this.#interceptor = outer
-    })
+    const onQuestion = async (): Promise<void> => (meanwhile?.before === 'answer' ? work() : undefined)
+    // Retries take real time, in which no outage ends.
+    const mayMeetOutage = words[0] === 'archive' || this.outages.size > 0
+    const argv = [...words, '--url', this.url, ...(mayMeetOutage ? ['--retry-for', '0'] : [])]
+    const ran = await this.clock
+      .asCommand(() => agreeIfAsked(onQuestion, argv))
+      .finally(async () => {
+        await turn
+        this.#interceptor = outer
+      })
     this.pass(1)
     if (words[0] !== 'archive') await this.#record(author)
     for (const file of hasDied ? interceptor.files : []) await file.close()
     // The node would end the snapshots of a dead process after a minute of real time.
     for (const id of hasDied ? snapshots : []) await fetch(`${this.url}/v1/snapshots/${id}`, { method: 'DELETE' })
+    for (const file of words[0] === 'undo' ? this.files() : [])
+      if (file.includes('undo-')) this.model.otherFiles.getOrInsert(file, { startedAtMs, skewMs: this.clock.skewMs })
     this.pass(1)
     const output = words[0] !== 'undo' && ran.status === 0 ? '' : `${ran.stdout} ${ran.stderr}`
     this.note(
@@ -199,8 +230,13 @@ export class World {
     return path
   }
 
+  /** The names in the archive, apart from those of its lock and its requests. */
+  files(): string[] {
+    return existsSync(this.directory) ? readdirSync(this.directory).filter((name) => !name.startsWith('.')) : []
+  }
+
   savedFiles(): string[] {
-    return readdirSync(this.directory).filter((name) => /^before-undo-.*\.backup$/.test(name))
+    return this.files().filter((name) => /^before-undo-.*\.backup$/.test(name))
   }
 
   savedValues(files: readonly string[], { bucket, key }: Place): Values {
