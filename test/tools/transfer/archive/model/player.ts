@@ -26,7 +26,6 @@ import {
   judgeRestore,
   judgeSuccess,
   type KeyHistory,
-  type Unreadable,
   valuesAt,
 } from './point-oracle.ts'
 import { judgeDaily, judgeGone, judgeKept } from './retention-oracle.ts'
@@ -131,16 +130,15 @@ export class Player {
     const model = this.#model
     const schedule = this.#schedule
     world.passToNextSecond()
-    this.#judge(judgeGone(model, schedule, world.files(), { startedAtMs: Date.now(), skewMs: world.clock.skewMs }))
+    this.#judge(judgeGone(model, schedule, world.files(), world.now))
     const keep = ['--keep', `${schedule.keepMs / HOUR_MS}h`, '--keep-all', `${schedule.keepAllMs / MINUTE_MS}m`]
     const words = ['archive', world.directory, '--once', ...(schedule === DEFAULTS ? [] : keep)]
     const throughout = world.unreadable()
     for await (const run of this.#runs(words, stop ? [stop] : [], meanwhile)) {
-      const unreadable = { throughout, atTimes: world.unreadable() }
       // A run that has died may have added its point too.
-      await this.#findPoints(unreadable)
+      await this.#findPoints(throughout)
       const point = model.points.find(({ startedAtMs }) => startedAtMs >= run.startedAtMs)
-      if (!run.hasDied) this.#judge(judgeArchiveRun(run, point, unreadable))
+      if (!run.hasDied) this.#judge(judgeArchiveRun(run, point, world.outages.size > 0))
     }
   }
 
@@ -154,22 +152,22 @@ export class Player {
   }
 
   /** Adds the new points to the model, and removes the ones that the archive has dropped. */
-  async #findPoints(unreadable?: Unreadable): Promise<void> {
+  async #findPoints(throughout: readonly string[] = this.#world.unreadable()): Promise<void> {
     const model = this.#model
     const files = this.#world.files()
     const isNew = (file: string): boolean => !model.pointsEver.some((point) => point.file === file)
-    if (!files.some((file) => /^\d.*\.(backup|diff)$/.test(file) && isNew(file))) return
+    const hasNew = files.some((file) => /^\d.*\.(backup|diff)$/.test(file) && isNew(file))
+    if (!hasNew && model.points.every(({ file }) => files.includes(file))) return
     const listed = await this.#world.history('--json')
     this.#judge(judgeSuccess('history', listed))
     const rows = JSON.parse(listed.stdout || '[]') as PointRow[]
-    const now = this.#world.unreadable()
     for (const row of rows.filter(({ file }) => isNew(file))) {
       const point = await this.#addPoint(row)
-      this.#judge(judgeRepeats(model, point, unreadable ?? { throughout: now, atTimes: now }))
+      this.#judge(judgeRepeats(model, point, { throughout, atTimes: this.#world.unreadable() }))
       this.#judge(judgePoint(model, point))
       this.#judge(judgeDaily(model))
     }
-    this.#judge(judgeKept(model, this.#schedule, files))
+    this.#judge(judgeKept(model, this.#schedule, files, this.#world.now))
     model.points = model.points.filter((point) => rows.some(({ file }) => file === point.file))
     for (const file of model.otherFiles.keys()) if (!files.includes(file)) model.otherFiles.delete(file)
   }

@@ -45,8 +45,8 @@ export interface Unreadable {
 }
 
 /** `point` is the one that the run of `archive --once` has added. */
-export function* judgeArchiveRun(run: Ran, point: Point | undefined, { atTimes }: Unreadable): Violations {
-  const rule = atTimes.length > 0 ? 'repeats' : 'points'
+export function* judgeArchiveRun(run: Ran, point: Point | undefined, hasOutage: boolean): Violations {
+  const rule = hasOutage ? 'repeats' : 'points'
   if (point === undefined) yield [rule, `archive added no point, and exited with ${run.status}: ${run.stderr}`]
   else if (run.status !== (point.repeats.size > 0 ? 4 : 0))
     yield [rule, `archive repeated [${[...point.repeats.keys()].join(', ')}], but exited with ${run.status}`]

@@ -11,9 +11,8 @@ import type { Violations } from './violation.ts'
 /** The steps between two points make an interval this much longer at most. */
 const DRIFT_MS = MINUTE_MS
 
-/** `files` are in the directory just after a point was added. */
-export function* judgeKept(model: Model, schedule: Schedule, files: readonly string[]): Violations {
-  const now = model.pointsEver.at(-1) as Point
+/** `files` are in the directory just after a command. */
+export function* judgeKept(model: Model, schedule: Schedule, files: readonly string[], now: Moment): Violations {
   const due = [
     ...model.points.flatMap((point) =>
       filesOf(point).map((file) => ({ file, born: point, keepMs: keepMsOf(point, schedule) })),

@@ -34,6 +34,7 @@ import {
   differences,
   type Line,
   Model,
+  type Moment,
   type Place,
   type Values,
   valuesIn,
@@ -133,6 +134,10 @@ export class World {
       await this.#record(APPLICATION, { buckets: [write.bucket], written: targets })
     }
     this.pass(1)
+  }
+
+  get now(): Moment {
+    return { startedAtMs: this.clock.nowMs, skewMs: this.clock.skewMs }
   }
 
   unreadable(): string[] {
