@@ -29,7 +29,7 @@ import {
   valuesAt,
 } from './point-oracle.ts'
 import { judgeDaily, judgeGone, judgeKept } from './retention-oracle.ts'
-import { nearestPoints, pointAt, type Stretch } from './stretches.ts'
+import { narrowed, nearestPoints, pointAt, type Stretch } from './stretches.ts'
 import { judgeAdvice, judgeDryRun, judgeUndo, type UndoRun } from './undo-oracle.ts'
 import type { Violation, Violations } from './violation.ts'
 import type { Disturbances, Run, World } from './world.ts'
@@ -293,7 +293,7 @@ export class Player {
         const names = words.filter((_, at) => words[at - 1] === '--bucket')
         const buckets = names.includes(`${TENANT}*`) ? undo.buckets : names
         const flags = { prune: words.includes('--prune'), skipChanged: words.includes('--skip-changed') }
-        const next = { ...undo, buckets, ...flags }
+        const next = { ...narrowed(undo, buckets), ...flags }
         this.#noteUndo(advised, next)
         this.#judge(judgeUndo({ ...job, undo: next, run: advised }))
       }

@@ -31,12 +31,22 @@ export function nearestPoints({ points }: Model, { buckets, fromMs, toMs }: Stre
       return `the points that have read "${bucket}" are over two minutes further apart than --from and --to`
     endsByBucket.set(bucket, { earlier, later })
   }
+  return joinedEnds(endsByBucket, now.skewMs)
+}
+
+/** The same undo for some of its buckets. */
+export function narrowed(undo: Undo, buckets: readonly string[]): Undo {
+  const endsByBucket = new Map([...undo.endsByBucket].filter(([bucket]) => buckets.includes(bucket)))
+  return { ...undo, ...joinedEnds(endsByBucket, undo.later.skewMs) }
+}
+
+function joinedEnds(endsByBucket: ReadonlyMap<string, Ends>, skewMs: number): Found {
   const joined = (end: keyof Ends, pick: (...times: number[]) => number): Reading => {
     const readings = [...endsByBucket].map(([bucket, ends]) => ({ bucket, ...ends[end] }))
     return {
       startedAtMs: pick(...readings.map(({ startedAtMs }) => startedAtMs)),
       endedAtMs: pick(...readings.map(({ endedAtMs }) => endedAtMs)),
-      skewMs: now.skewMs,
+      skewMs,
       state: new Map(readings.flatMap(({ bucket, state }) => [...state].filter(([name]) => name === bucket))),
     }
   }
