@@ -12,6 +12,8 @@ export const WEEK_MS = 604_800_000
 
 export const TENANT = 'acme.'
 const BUCKETS = [`${TENANT}0`, `${TENANT}1`, 'globex.2']
+/** Each bucket has another `n`, because a real outage refuses the snapshots of all buckets with the same one. */
+const replicasOf = (bucket: string): number => BUCKETS.length - BUCKETS.indexOf(bucket)
 const KEYS = ['a/1', 'a/2', 'b/1']
 /** The keys of an atomic bucket that only transfers write. An absent one counts as 0, so their sum is always 0. */
 export const ACCOUNTS: readonly string[] = ['a/x', 'a/y', 'b/x']
@@ -203,7 +205,9 @@ function keyWritesOf({ name, settings }: Bucket): fc.Arbitrary<KeyWrite | Transf
 
 function bucketWritesOf({ name, settings: { conflict } }: Bucket): fc.Arbitrary<BucketWrite> {
   const bucket = fc.constant(name)
-  const settings = weighted([3, settingsOf(conflict)], [1, settingsOf(conflict === 'lww' ? 'siblings' : 'lww')])
+  const settings = weighted([3, settingsOf(conflict)], [1, settingsOf(conflict === 'lww' ? 'siblings' : 'lww')]).map(
+    (one) => ({ ...one, n: replicasOf(name) }),
+  )
   return weighted<BucketWrite>(
     [2, fc.record({ type: is('clear-bucket', 'delete-bucket'), bucket })],
     [1, fc.record({ type: is('create-bucket'), bucket, settings })],
@@ -423,7 +427,9 @@ function scheduledStepsOf(buckets: readonly Bucket[], { everyMs }: Schedule): fc
 function anyBuckets(counts: readonly number[], settings: fc.Arbitrary<Settings>): fc.Arbitrary<Bucket[]> {
   return fc
     .tuple(fc.constantFrom(...counts), upTo(3, settings, 3))
-    .map(([count, all]) => all.slice(0, count).map((one, at) => ({ name: BUCKETS[at]!, settings: one })))
+    .map(([count, all]) =>
+      all.slice(0, count).map((one, at) => ({ name: BUCKETS[at]!, settings: { ...one, n: replicasOf(BUCKETS[at]!) } })),
+    )
 }
 
 function historyOf(

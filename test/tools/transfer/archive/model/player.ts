@@ -137,8 +137,7 @@ export class Player {
     for await (const run of this.#runs(words, stop ? [stop] : [], meanwhile)) {
       // A run that has died may have added its point too.
       await this.#findPoints(throughout)
-      const point = model.points.find(({ startedAtMs }) => startedAtMs >= run.startedAtMs)
-      if (!run.hasDied) this.#judge(judgeArchiveRun(run, point, world.outages.size > 0))
+      if (!run.hasDied) this.#judge(judgeArchiveRun(model, run, world.outages))
     }
   }
 

@@ -19,6 +19,7 @@ import {
   valuesIn,
   valuesOf,
 } from './model.ts'
+import type { Outages } from './outages.ts'
 import { sumOf } from './undo-oracle.ts'
 import { named, shown, type Violations } from './violation.ts'
 import type { Run } from './world.ts'
@@ -44,9 +45,12 @@ export interface Unreadable {
   readonly atTimes: readonly string[]
 }
 
-/** `point` is the one that the run of `archive --once` has added. */
-export function* judgeArchiveRun(run: Ran, point: Point | undefined, hasOutage: boolean): Violations {
-  const rule = hasOutage ? 'repeats' : 'points'
+/** A run of `archive --once` adds a point, unless it would be the first and no bucket is readable. */
+export function* judgeArchiveRun(model: Model, run: Run, outages: Outages): Violations {
+  const rule = outages.size > 0 ? 'repeats' : 'points'
+  const point = model.points.find(({ startedAtMs }) => startedAtMs >= run.startedAtMs)
+  const hasNothing = model.points.length === 0 && model.state.keys().every((name) => outages.get(name) === 'all')
+  if (hasNothing && run.status === 4) return
   if (point === undefined) yield [rule, `archive added no point, and exited with ${run.status}: ${run.stderr}`]
   else if (run.status !== (point.repeats.size > 0 ? 4 : 0))
     yield [rule, `archive repeated [${[...point.repeats.keys()].join(', ')}], but exited with ${run.status}`]
