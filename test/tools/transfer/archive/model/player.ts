@@ -133,10 +133,10 @@ export class Player {
     this.#judge(judgeGone(model, schedule, world.files(), world.now))
     const keep = ['--keep', `${schedule.keepMs / HOUR_MS}h`, '--keep-all', `${schedule.keepAllMs / MINUTE_MS}m`]
     const words = ['archive', world.directory, '--once', ...(schedule === DEFAULTS ? [] : keep)]
-    const throughout = world.unreadable()
+    const unreadableBefore = world.unreadable()
     for await (const run of this.#runs(words, stop ? [stop] : [], meanwhile)) {
       // A run that has died may have added its point too.
-      await this.#findPoints(throughout)
+      await this.#findPoints(unreadableBefore)
       if (!run.hasDied) this.#judge(judgeArchiveRun(model, run, world.outages))
     }
   }
@@ -151,7 +151,7 @@ export class Player {
   }
 
   /** Adds the new points to the model, and removes the ones that the archive has dropped. */
-  async #findPoints(throughout: readonly string[] = this.#world.unreadable()): Promise<void> {
+  async #findPoints(unreadableBefore: readonly string[] = this.#world.unreadable()): Promise<void> {
     const model = this.#model
     const files = this.#world.files()
     const isNew = (file: string): boolean => !model.pointsEver.some((point) => point.file === file)
@@ -162,7 +162,7 @@ export class Player {
     const rows = JSON.parse(listed.stdout || '[]') as PointRow[]
     for (const row of rows.filter(({ file }) => isNew(file))) {
       const point = await this.#addPoint(row)
-      this.#judge(judgeRepeats(model, point, { throughout, atTimes: this.#world.unreadable() }))
+      this.#judge(judgeRepeats(model, point, { before: unreadableBefore, after: this.#world.unreadable() }))
       this.#judge(judgePoint(model, point))
       this.#judge(judgeDaily(model))
     }

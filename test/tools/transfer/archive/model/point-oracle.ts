@@ -39,10 +39,10 @@ export function* judgeSuccess(command: string, { status, stderr }: Ran): Violati
   if (status !== 0) yield ['points', `${command} failed with status ${status}: ${stderr}`]
 }
 
-/** The buckets that were unreadable while a point was taken. */
+/** The buckets that were unreadable before a point, and after it. They change at most once in between. */
 export interface Unreadable {
-  readonly throughout: readonly string[]
-  readonly atTimes: readonly string[]
+  readonly before: readonly string[]
+  readonly after: readonly string[]
 }
 
 /** A run of `archive --once` adds a point, unless it would be the first and no bucket is readable. */
@@ -56,10 +56,10 @@ export function* judgeArchiveRun(model: Model, run: Run, outages: Outages): Viol
     yield [rule, `archive repeated [${[...point.repeats.keys()].join(', ')}], but exited with ${run.status}`]
 }
 
-export function* judgeRepeats(model: Model, point: Point, { throughout, atTimes }: Unreadable): Violations {
+export function* judgeRepeats(model: Model, point: Point, { before, after }: Unreadable): Violations {
   for (const bucket of point.repeats.keys())
-    if (!atTimes.includes(bucket)) yield ['repeats', `the point repeats "${bucket}", which was readable`]
-  for (const bucket of throughout)
+    if (![...before, ...after].includes(bucket)) yield ['repeats', `the point repeats "${bucket}", which was readable`]
+  for (const bucket of before.filter((name) => after.includes(name)))
     if (model.stateAt(point.startedAtMs).has(bucket) && !point.repeats.has(bucket))
       yield ['repeats', `history does not show that the point repeats "${bucket}"`]
 }

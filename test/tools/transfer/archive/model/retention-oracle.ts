@@ -86,9 +86,9 @@ function ageOf(model: Model, { everyMs }: Schedule, born: Moment, now: Moment): 
     const from = moments[at - 1] ?? to
     const trueMs = to.startedAtMs - from.startedAtMs
     const gapMs = Math.max(trueMs, trueMs + to.skewMs - from.skewMs)
-    // Two long gaps in a row may be a slower schedule.
+    // Nothing tells the first gap, or the second of two long ones, from a slower schedule.
     const costMs = Math.max(DAY_MS, everyMs, Math.min(WEEK_MS, earlierGapMs))
-    earlierGapMs = gapMs
+    earlierGapMs = at === 0 ? WEEK_MS : gapMs
     if (to.startedAtMs <= born.startedAtMs) continue
     const livedMs = to.startedAtMs - Math.max(from.startedAtMs, born.startedAtMs)
     const isSteady = from.skewMs === to.skewMs && trueMs <= everyMs + DRIFT_MS

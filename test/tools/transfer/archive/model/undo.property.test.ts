@@ -8,7 +8,7 @@ import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { runDetailsOf } from '../../../../run-details.ts'
 import { IS_RELEASE, TEST_MS_MAX } from '../../../../suites.ts'
-import { HISTORIES, type History, HOUR_MS, type Step, type UndoStep } from './histories.ts'
+import { DAY_MS, HISTORIES, type History, HOUR_MS, type Step, type UndoStep } from './histories.ts'
 import type { Mode } from './model.ts'
 import { Player } from './player.ts'
 import { type Rule, RULES } from './violation.ts'
@@ -110,4 +110,13 @@ test('undo does not write into a bucket that is deleted while it asks', async ()
   const meanwhile = { before: 'answer', steps: [{ type: 'delete-bucket', bucket: 'b' }] } as const
   const steps = [write('put', 1), POINT, { type: 'clear-bucket', bucket: 'b' } as const, POINT, { ...UNDO, meanwhile }]
   expect(await play('lww', steps)).toMatch(/status 4 .*has been deleted meanwhile/)
+})
+
+test('a point halfway between two scheduled ones does not slow the ageing of the others', async () => {
+  const schedule = { everyMs: 3 * DAY_MS, keepAllMs: DAY_MS, keepMs: 10 * DAY_MS }
+  const after = (days: number): Step[] => [{ type: 'wait', ms: days * DAY_MS }, POINT]
+  const steps = [POINT, ...[3, 1.5, 1.5, 3, 3, 3].flatMap(after)]
+  const buckets = [{ name: 'b', settings: { conflict: 'lww' } }] as const
+  const player = new Player(await World.start(), () => true)
+  expect(await player.play({ buckets, beforeMidnightMs: HOUR_MS, schedule, steps })).toBeUndefined()
 })
