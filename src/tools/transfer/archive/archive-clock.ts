@@ -113,7 +113,8 @@ function recentAmong(gaps: readonly Gap[], nowMs: number): Gap[] {
 function intervalMsOf(gaps: readonly Gap[]): number | null {
   const weekly = weeklyLengthsOf(gaps)
   // Several gaps in each week, as between Mondays and Thursdays, are each shorter than their period.
-  const periodMs = weekly.length > 1 ? null : periodMsOf(gaps)
+  // The last gaps decide if they can, because an extra point halfway through an earlier one suggests half the period.
+  const periodMs = weekly.length > 1 ? null : (periodMsOf(gaps.slice(-3)) ?? periodMsOf(gaps))
   const lengths = periodMs === null ? weekly : [periodMs, ...weekly]
   return lengths.length === 0 ? null : Math.max(...lengths) + HOUR_MS
 }
