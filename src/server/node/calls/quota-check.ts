@@ -13,7 +13,7 @@ import type { BucketRegistry } from '../../../dynamo/cluster/buckets/bucket-regi
 import { type AnyCall, type Call, singlesOf, withOptions } from '../../../dynamo/coordinator/calls.ts'
 import type { KeyOptions } from '../../../dynamo/coordinator/operations.ts'
 import type { Storage } from '../../../dynamo/storage/storage.ts'
-import { reportIfBug } from '../../../errors.ts'
+import { race, reportIfBug } from '../../../errors.ts'
 import { type KeyOperation, mayWrite, type TransactOptions } from '../../../extensions/atomic/model/operations.ts'
 import type { Step } from '../../../extensions/key-commands/model/steps.ts'
 import { type Clock, sleep } from '../../../support/ports/clock.ts'
@@ -130,12 +130,13 @@ export class QuotaCheck {
   async #runAlone(call: Call, meter: Meter, quotaBytes: number): Promise<void> {
     const { clock } = this.#deps
     const { bucket, timeoutMs } = call.options
+    const waitMs = Math.min(WAIT_MS_MAX, timeoutMs / 2)
     const arrivedAt = clock.monotonic()
     const waitedMs = (): number => clock.monotonic() - arrivedAt
     while (this.#judge(bucket, meter, quotaBytes) === 'unknown') {
       const { next } = meter
-      await next
-      if (meter.next === next || waitedMs() >= Math.min(WAIT_MS_MAX, timeoutMs / 2)) break
+      await race([next, sleep(clock, waitMs - waitedMs())])
+      if (meter.next === next || waitedMs() >= waitMs) break
     }
     const isFull = meter.bytes >= quotaBytes
     if (!isFull) meter.admittedBytes += addedBytesOf(call)
