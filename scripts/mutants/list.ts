@@ -5,6 +5,7 @@ import { ATOMIC_MUTANTS } from './atomic.ts'
 import { BUCKET_MUTANTS } from './buckets.ts'
 import { edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
 import { OPERATOR_MUTANTS } from './operator.ts'
+import { REFUSAL_MUTANTS } from './refusals.ts'
 import { RETRY_MUTANTS } from './retries.ts'
 import { SNAPSHOT_MUTANTS } from './snapshots.ts'
 import { TRANSACTION_MUTANTS } from './transactions.ts'
@@ -754,6 +755,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...VALUE_MUTANTS,
   ...WATCH_MUTANTS,
   ...RETRY_MUTANTS,
+  ...REFUSAL_MUTANTS,
   {
     name: 'counter-retries-count-twice',
     guarantee: 'G20',

@@ -30,6 +30,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --operator     run the short workload of a careless operator instead, and check that no command loses a strict write
   --damage       run the short workload that damages every copy of some keys instead, and check that no loss is silent
   --on-disk      of the ordinary seeds, run only those that keep values on disk, about a third
+  --quotas       of the ordinary, atomic or data type seeds, run only those with quotas and standbys, about a sixth of those above 40
   --followers    of any workload's seeds, run only those with ordered listings, watchers and feed consumers, about a third
   --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
   --html FILE    with --seed: draw the shrunk scenario, or the whole seed: a column for each client and node, arrows for messages
@@ -69,8 +70,8 @@ const TAKES: Readonly<Record<string, readonly string[]>> = {
   trace: ['seed', 'trace-all', ...SHORT_WORKLOADS],
   'trace-all': ['seed', ...SHORT_WORKLOADS],
   seed: MANY,
-  hours: ['from', 'on-disk', 'followers', ...MANY],
-  seeds: ['on-disk', 'followers', ...MANY],
+  hours: ['from', 'on-disk', 'quotas', 'followers', ...MANY],
+  seeds: ['on-disk', 'quotas', 'followers', ...MANY],
 }
 
 // If the reader closes the pipe (`--trace | head`), exit as on SIGPIPE: nothing failed, but the run is incomplete.
@@ -97,6 +98,7 @@ async function main(): Promise<number> {
         operator: { type: 'boolean' },
         damage: { type: 'boolean' },
         'on-disk': { type: 'boolean' },
+        quotas: { type: 'boolean' },
         followers: { type: 'boolean' },
         shrink: { type: 'boolean' },
         html: { type: 'string' },
@@ -162,12 +164,17 @@ async function main(): Promise<number> {
   }
   if (values['on-disk'] && workloadOf(values) !== 'ordinary')
     refuse(`--on-disk does not go with --${workloadOf(values)}`, USAGE)
+  if (values.quotas && !['ordinary', 'atomic', 'data-types'].includes(workloadOf(values)))
+    refuse(`--quotas does not go with --${workloadOf(values)}`, USAGE)
   const range = rangeOf(seed, values)
   const { runMany } = await import('./many-seeds.ts')
   const { planOf } = await import('../../src/simulator/plans/full-plan.ts')
+  const { hasQuotas } = await import('../../src/simulator/plans/quota-plan.ts')
   const isGood = await runMany(range, {
     isWanted: (one) =>
-      (!values['on-disk'] || planOf(one).valueLimits !== null) && (!values.followers || planOf(one).followers !== null),
+      (!values['on-disk'] || planOf(one).valueLimits !== null) &&
+      (!values.quotas || hasQuotas(one)) &&
+      (!values.followers || planOf(one).followers !== null),
     jobs,
     stopAt: guarantees === null ? (values['stop-first'] ? 'any' : null) : new Set(guarantees),
     json: values.json === true,

@@ -14,6 +14,7 @@ import { Client } from './clients/client.ts'
 import { describeError } from './reports/describe.ts'
 import { effectsIn } from './reports/effects.ts'
 import { judgeFinalState, recover } from './ending.ts'
+import { endRefusals } from './faults/bucket-faults.ts'
 import { FaultInjector } from './faults/injector.ts'
 import { REMOVE_AFTER_MS } from './faults/member-faults.ts'
 import { Followers } from './followers/followers.ts'
@@ -256,6 +257,7 @@ class SeedRun {
     endWatch()
     if (this.#isStopped) return
     await recover(this.#world, this.#observation, this.#faults)
+    await endRefusals(this.#world)
     await followers?.judge()
     await afterwards?.(stage)
     if (afterwards) await followers?.judge()

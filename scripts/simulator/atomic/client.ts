@@ -15,6 +15,7 @@ import type {
 } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Checked } from '../../../src/extensions/atomic/model/operations.ts'
 import type { ExecuteOutcome } from '../../../src/extensions/key-commands/model/operations.ts'
+import { countRefusal } from '../../../src/simulator/checkers/buckets/refusals.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
 import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { checkForwardedAvailability } from '../checkers/replication/forwarded-availability.ts'
@@ -228,6 +229,7 @@ export class AtomicClient {
         request.send(this.#pipeline.to(front.operations), options),
       )
       if (!request.isTransaction) checkForwardedAvailability(this.#world, host, options, sentAt, outcome)
+      countRefusal(this.#world, ATOMIC_BUCKET, outcome)
       const found = outcome === null ? 'unknown' : request.answerOf(outcome)
       tally(operations, `atomic ${kind} ${typeof found === 'string' ? found : outcome?.type}`)
       trace(
@@ -342,6 +344,8 @@ export function answerOf(outcome: Outcome | ExecuteOutcome | Checked): Answer | 
     case 'retry-too-old':
       return 'unknown'
     case 'not-serving':
+    case 'bucket-full':
+    case 'standby':
     case 'increment-unsupported':
     case 'touch-unsupported':
       return 'not-applied'

@@ -5,10 +5,12 @@
 import { decodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { ATOMIC_BUCKET } from '../../../src/simulator/plans/seed-plan.ts'
 import { whyNotLinearizable } from '../checkers/atomic/linearizability.ts'
+import { lowerQuotas } from '../../../src/simulator/faults/bucket-faults.ts'
 import { withFollowers } from '../../../src/simulator/followers/plan.ts'
 import { checkHeldUpWrites } from '../faults/held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../../../src/simulator/run.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
+import { hasQuotas, LARGE_QUOTA_BYTES, SMALL_QUOTA_BYTES, withQuotas } from '../../../src/simulator/plans/quota-plan.ts'
 import { withStrain } from '../../../src/simulator/plans/strain-plan.ts'
 import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
 import type { World } from '../../../src/simulator/world.ts'
@@ -33,7 +35,7 @@ export async function runAtomicSeed(seed: number, options: RunOptions = {}): Pro
   const workload = new Workload(commandRateOf(seed))
   const result = await runSeed(seed, {
     ...options,
-    plan: withFollowers(withStrain(atomicPlanOf(seed))),
+    plan: withFollowers(withStrain(withQuotas(atomicPlanOf(seed), LARGE_QUOTA_BYTES))),
     work: (stage) => workload.work(stage),
     afterwards: ({ world }) => workload.finish(world),
   })
@@ -54,6 +56,7 @@ class Workload {
 
   async work({ world, faults }: Stage): Promise<void> {
     const { time } = world.cluster
+    if (hasQuotas(world.plan.seed)) await time.runToCompletion(this.#fill(world))
     const until = time.now + ACTIVE_MS
     const isOver = (): boolean => time.now >= until
     const clients = Array.from({ length: CLIENTS }, (_, i) =>
@@ -70,8 +73,15 @@ class Workload {
     }
     this.#generations = new Generations(world)
     const all = [...clients, ambush('ambusher', 'run'), this.#generations.run(isOver), faults.run(isOver)]
+    if (hasQuotas(world.plan.seed)) all.push(lowerQuotas(world))
     if (this.#commandRate > 0) all.push(ambush('interrupter', 'interruptPrograms'))
     await time.runToCompletion(Promise.all(all), ACTIVE_MS + FAULTS_END_MS)
+  }
+
+  /** The values are too short to reach a quota, so one key's name does. */
+  #fill(world: World): Promise<unknown> {
+    const key = this.#named('z'.repeat(SMALL_QUOTA_BYTES), false)
+    return new AtomicClient(world, 'filler').operate(key, () => world.cluster.serving, { op: 'put', timeoutMs: 1000 })
   }
 
   async #runClient(world: World, client: AtomicClient, isOver: () => boolean): Promise<void> {

@@ -13,6 +13,7 @@ import type {
 } from '../../../src/dynamo/coordinator/operations.ts'
 import { numberedKeyOf } from '../../../src/dynamo/coordinator/at-most-once/idempotency.ts'
 import { hashOfFields, hexOf } from '../../../src/core/hash64.ts'
+import { countRefusal } from '../../../src/simulator/checkers/buckets/refusals.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
 import { expirySlackMs } from '../../../src/simulator/checkers/causality/expiry.ts'
 import { checkForwardedAvailability } from '../checkers/replication/forwarded-availability.ts'
@@ -102,6 +103,11 @@ export class DataTypeClient {
     await wait(time, expirySlackMs(this.#world))
     await Promise.all([add('renewal', { ttlMs: null }), add('concurrent', {})])
     await add('last', {})
+  }
+
+  /** Creates the key, without an expiry. */
+  create(key: TypedKey): Promise<void> {
+    return this.#add(key, {})
   }
 
   /** Resolves once all copies of this client's writes have been delivered. */
@@ -270,6 +276,7 @@ export class DataTypeClient {
     const options = { bucket, key, timeoutMs }
     const sentAt = this.#world.cluster.time.now
     const outcome = await ask(this.#world, host, timeoutMs + LATE_MS, (front) => send(front.operations, options))
+    countRefusal(this.#world, bucket, outcome)
     if (host) checkForwardedAvailability(this.#world, host, { ...options, idempotencyKey }, sentAt, outcome)
     return outcome
   }

@@ -1,10 +1,12 @@
 // Runs one seed of counters, sets and maps: a few clients share one key of each type while faults come and go. Afterwards
 // every node must show the same value for each key, and that value must match the clients' ledger.
 
+import { lowerQuotas } from '../../../src/simulator/faults/bucket-faults.ts'
 import { withFollowers } from '../../../src/simulator/followers/plan.ts'
 import { DATA_TYPES } from '../../../src/simulator/plans/seed-plan.ts'
 import { checkHeldUpWrites } from '../faults/held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../../../src/simulator/run.ts'
+import { hasQuotas, LARGE_QUOTA_BYTES, SMALL_QUOTA_BYTES, withQuotas } from '../../../src/simulator/plans/quota-plan.ts'
 import { withStrain } from '../../../src/simulator/plans/strain-plan.ts'
 import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
 import type { World } from '../../../src/simulator/world.ts'
@@ -59,12 +61,14 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
       renewed.push({ ...key, completed: new Set(), strict: new Set() })
       return new DataTypeClient(world, `renewer-${number}-${bucket}`).renew(renewed.at(-1) as TypedKey)
     })
-    await time.runToCompletion(Promise.all([...clients, ...renewals, faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+    const all = [...clients, ...renewals, faults.run(isOver), ...(hasQuotas(seed) ? [lowerQuotas(world)] : [])]
+    await time.runToCompletion(Promise.all(all), ACTIVE_MS + FAULTS_END_MS)
   }
 
   const work = async (stage: Stage): Promise<void> => {
     const { cluster } = stage.world
     const epochNow = (): number => cluster.serving[0]?.node?.components?.membership.table?.epochs.current ?? 0
+    if (hasQuotas(seed)) await cluster.time.runToCompletion(fill(stage.world))
     await phase(stage, 1)
     const epoch = epochNow() + EPOCHS_TO_RETIRE
     await cluster.time.runUntilCondition(() => epochNow() >= epoch, CALM_MS_MAX)
@@ -78,9 +82,18 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
     await checkHeldUpWrites(world, 'G20', DATA_TYPES)
   }
 
-  const plan = withFollowers(withStrain(dataTypePlanOf(seed)))
+  const plan = withFollowers(withStrain(withQuotas(dataTypePlanOf(seed), LARGE_QUOTA_BYTES)))
   const result = await runSeed(seed, { ...options, plan, work, afterwards })
   return { ...result, operationCount }
+}
+
+/** The values are too short to reach a quota, so the name of one key in each bucket does. */
+async function fill(world: World): Promise<void> {
+  const client = new DataTypeClient(world, 'filler')
+  for (const bucket of DATA_TYPES) {
+    const key = { bucket, key: 'z'.repeat(SMALL_QUOTA_BYTES), additions: [], removals: [], isClosed: true }
+    await client.create({ ...key, completed: new Set(), strict: new Set() })
+  }
 }
 
 async function judge(world: World, key: TypedKey): Promise<void> {

@@ -31,6 +31,8 @@ export class Client {
   readonly #requests: Requests
   /** Puts with idempotency keys, which may be retried. */
   readonly #repeatable: PutRequest[] = []
+  /** By bucket, the standby epoch with which a mirror writes. */
+  readonly #standbyEpochs = new Map<string, number>()
   #preferredCoordinator: Host
   #sequence = 0
   /** Reads made by `#crowd`. They do not count as operations, or they would end a run before it has done much else. */
@@ -47,9 +49,9 @@ export class Client {
     this.#preferredCoordinator = this.#random.pick(world.cluster.hosts)
   }
 
-  /** A pipeline client's requests do not count towards the length of a run, so that they make no other operation rarer. */
+  /** Pipelines and mirrors do not count towards the length of a run, so that they make no other operation rarer. */
   get operations(): number {
-    return this.#strategy === 'pipeline' ? 0 : this.#requests.count - this.#crowdReads
+    return this.#strategy === 'pipeline' || this.#strategy === 'mirror' ? 0 : this.#requests.count - this.#crowdReads
   }
 
   async run(until: () => boolean): Promise<void> {
@@ -93,6 +95,7 @@ export class Client {
 
   async #one(): Promise<void> {
     if (this.#strategy === 'pipeline') return this.#pipeline()
+    if (this.#strategy === 'mirror') return this.#mirror()
     const choice = this.#random.next()
     const { bucket, key } = this.#choose()
     if (this.#world.load?.isReading) return this.#get(bucket, key)
@@ -305,6 +308,29 @@ export class Client {
     const readers = random.shuffle(cluster.serving.filter((host) => host !== writer)).slice(0, 3)
     await Promise.all(readers.map((host) => sendAll(host, 0)))
     await wait(cluster.time, random.exponential(plan.meanThinkMs))
+  }
+
+  /** Writes to a bucket that some node has shown as a standby. It goes on for a while after the bucket is promoted. */
+  async #mirror(): Promise<void> {
+    const { history, plan, load } = this.#world
+    const random = this.#random
+    const asked = this.#coordinator()?.node
+    if (!asked || load?.isReading) return
+    for (const { name } of plan.buckets) {
+      const isStale = this.#standbyEpochs.has(name) && !random.chance(MIRROR_REFRESH_RATE)
+      if (isStale) continue
+      if (asked.getBucket(name).settings.standby) this.#standbyEpochs.set(name, asked.standbyEpochOf(name))
+      else this.#standbyEpochs.delete(name)
+    }
+    const [bucket] = random.shuffle(plan.buckets.filter(({ name }) => this.#standbyEpochs.has(name)))
+    const through = this.#coordinator()
+    if (!bucket || !through) return
+    const key = history.of(bucket.name, random.pick(bucket.keys))
+    if (key.quiet) return
+    const mirrorEpoch = this.#standbyEpochs.get(bucket.name) as number
+    const given = { mirrorEpoch, context: 'latest', r: 'quorum', w: 'quorum', sloppy: false } as const
+    if (random.chance(0.2)) await this.#requests.delete(key, { ...this.#options(key), ...given }, through)
+    else await this.#send(this.#newPut(key, given), through)
   }
 
   async #delete(bucket: PlannedBucket, name: string, coordinator?: Host): Promise<void> {
@@ -523,6 +549,7 @@ export class Client {
 const PIPELINED_KEYS = 6
 const CORRECTING_SEED_RATE = 0.25
 const CORRECTION_RATE = 0.15
+const MIRROR_REFRESH_RATE = 0.25
 const HUGE_RATE = 0.3
 const WATCHED_RATE = 0.15
 const WITNESS_RATE = 0.15

@@ -25,7 +25,7 @@ import { checkLines, checkListing, expectListed, listingStart } from '../checker
 import { rejectionOf } from './front-end.ts'
 import { type KeyHistory, WriteRecord } from '../evidence/history.ts'
 import type { Observation } from '../evidence/observation.ts'
-import type { Observed, ObservedFailure } from '../evidence/observed-operation.ts'
+import type { Observed, ObservedFailure, WriteAdmission } from '../evidence/observed-operation.ts'
 import { describeOptions, describeOutcome } from '../reports/describe.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { TouchRecord } from '../evidence/touch-record.ts'
@@ -198,6 +198,7 @@ export class Requests {
     const before = this.#observation.before(key)
     const ringNow = (): Observed['ring'] => host.node?.components?.clusterViewCache.current()?.ring
     const ringAtStart = ringNow()
+    const admissionSoFar = watchAdmission(host, key.bucket)
     if (write) write.open++
     key.busy++
     const end = { at: Infinity }
@@ -211,7 +212,7 @@ export class Requests {
     key.busy--
     end.at = this.#world.cluster.time.now
     const ring = ringNow() === ringAtStart ? ringAtStart : undefined
-    const observed = { ...before, key, ring, host: host.name, endedAt: end.at }
+    const observed = { ...before, key, ring, host: host.name, endedAt: end.at, admission: admissionSoFar?.() }
     const hasStarted = outcome !== null && !(isFailure(outcome) && rejectionOf(outcome))
     if (kind !== 'get' && hasStarted) key.writtenThrough.set(host.name, observed.endedAt)
     if (outcome === null) this.#observation.broken(kind, write, observed.endedAt)
@@ -251,6 +252,20 @@ export class Requests {
     trace(`${this.#client} ← ${host.name} ${what}: ${describeOutcome(outcome)}`)
     return outcome
   }
+}
+
+/** Call when an operation begins, and call the result when it ends. Null if the host is down. */
+function watchAdmission({ node }: Host, bucket: string): (() => WriteAdmission) | null {
+  const buckets = node?.components?.buckets
+  if (!buckets) return null
+  const entry = buckets.entryOf(bucket)
+  const standbyEpoch = buckets.standbyEpochOf(bucket)
+  return () => ({
+    isStandby: entry.settings.standby,
+    standbyEpoch,
+    hasStandbyChanged: buckets.standbyEpochOf(bucket) !== standbyEpoch,
+    mayHaveQuota: entry.settings.quotaBytes !== null || buckets.entryOf(bucket) !== entry,
+  })
 }
 
 function isFailure(outcome: Answer | Failure): outcome is Failure {

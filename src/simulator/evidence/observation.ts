@@ -10,6 +10,7 @@ import type { Storage } from '../../dynamo/storage/storage.ts'
 import { checkCondition } from '../checkers/causality/conditions.ts'
 import { checkAvailability } from '../checkers/replication/availability.ts'
 import { isRecycled } from '../checkers/buckets/bucket-deletion.ts'
+import { RefusalChecker } from '../checkers/buckets/refusals.ts'
 import {
   checkAnsweredContext,
   checkContextReached,
@@ -52,6 +53,7 @@ export class Observation {
   readonly #copies: Copies
   readonly #hints: HintsKept
   readonly #purgeChecker: PurgeChecker
+  readonly #refusals: RefusalChecker
   readonly dots: DotsUnique
   readonly valueCopies: ValueCopies
   /** What has happened to values on disk, by its label in the report. */
@@ -68,6 +70,7 @@ export class Observation {
     this.#copies = new Copies(world)
     this.#hints = new HintsKept(world)
     this.#purgeChecker = new PurgeChecker(world)
+    this.#refusals = new RefusalChecker(world)
     this.dots = new DotsUnique(world.violations)
     this.valueCopies = new ValueCopies(world)
     watchTrueDirectories(world)
@@ -147,6 +150,7 @@ export class Observation {
     this.#copies.tick(isWhole)
     this.#hints.tick(isWhole)
     this.#purgeChecker.tick(isWhole)
+    this.#refusals.tick()
     checkPlacements(this.#world)
     checkPrimaryOrder(this.#world)
     const { plan, cluster } = this.#world
@@ -207,6 +211,7 @@ export class Observation {
     const { outcome, key, startedAt, endedAt } = observed
     const label = outcome.type === 'deleted' && !outcome.version ? 'nothing' : outcome.receipt.guarantee
     tally(this.#world.operations, `${outcome.type === 'deleted' ? 'delete' : 'put'} ${label}`)
+    this.#refusals.written(observed)
     if (!outcome.version) {
       if (this.#world.isWatched) checkNothingToDelete(this.#world, observed)
       return
@@ -247,6 +252,7 @@ export class Observation {
     const certainty = 'outcome' in outcome && kind !== 'get' ? ` ${outcome.outcome}` : ''
     tally(this.#world.operations, `${kind} ${rejectionOf(outcome) ?? outcome.type}${certainty}`)
     if (write) finalize(write, isCertain(outcome) ? 'void' : 'unknown', endedAt)
+    this.#refusals.failed(failure)
     const { key, host, startedAt } = failure
     if (outcome.type === 'value-lost' && this.#world.isWatched) this.valueCopies.checkLost(key, host, startedAt)
     const isDamaged = (): boolean => !this.#world.isWatched || this.valueCopies.wasDamaged(key, startedAt)

@@ -14,6 +14,16 @@ import type {
 import type { Ring } from '../../core/ring/ring.ts'
 import type { KeyHistory, WriteRecord } from './history.ts'
 
+/** The settings that decide whether a coordinator admits a write, as it had them when an operation began. */
+export interface WriteAdmission {
+  readonly isStandby: boolean
+  readonly standbyEpoch: number
+  /** Whether the coordinator had another epoch when the operation ended. */
+  readonly hasStandbyChanged: boolean
+  /** False if the coordinator knew of no quota at any time during the operation. */
+  readonly mayHaveQuota: boolean
+}
+
 export interface Observed {
   readonly key: KeyHistory
   /** The coordinator. */
@@ -28,6 +38,7 @@ export interface Observed {
   readonly reportedAtStart: DotSet
   /** The coordinator's ring, if it was the same from the start to the end. */
   readonly ring?: Ring | undefined
+  readonly admission?: WriteAdmission | undefined
 }
 
 export interface ObservedRead extends Observed {

@@ -85,6 +85,8 @@ export class Stability {
 export const ALL_CLOCKS = 'all clocks'
 /** A write stays in the generation in which it arrived, so it fails if its bucket is cleared meanwhile. */
 export const CLEARING = 'clearing'
+/** The subject that has a fault while the `standby` of a bucket is being changed. */
+export const STANDBY_CHANGE = 'change of a standby'
 /** Some member has been withholding its replies for a snapshot for longer than a healthy cluster needs. */
 export const LONG_HOLD = 'long hold'
 

@@ -181,6 +181,8 @@ function faultsWith(context: FaultContext, deletions: DeletionFaultKind): Readon
     'split-minds': (ms) => members.splitTables(context, ms),
 
     settings: () => buckets.configure(context),
+    quota: () => buckets.changeQuota(context),
+    standby: (ms) => buckets.makeStandby(context, ms),
     'bucket-deletion': (ms) => deletions.deleteBucket(ms),
 
     burst: (ms) => load.burst(context, ms),

@@ -1,12 +1,14 @@
-// The plan of an ordinary seed: the base plan, to which some seeds add values on disk, strain, followers and retries.
+// The plan of an ordinary seed: the base plan, to which some seeds add quotas, values on disk, strain, followers and
+// retries.
 
 import { withFollowers } from '../followers/plan.ts'
+import { SMALL_QUOTA_BYTES, withQuotas } from './quota-plan.ts'
 import { basePlanOf, type SeedPlan, UNSENT_KINDS } from './seed-plan.ts'
 import { withStrain } from './strain-plan.ts'
 import { withValuesOnDisk } from './value-plan.ts'
 
 export function planOf(seed: number): SeedPlan {
-  return withRetries(withFollowers(withStrain(withValuesOnDisk(basePlanOf(seed)))))
+  return withRetries(withFollowers(withStrain(withValuesOnDisk(withQuotas(basePlanOf(seed), SMALL_QUOTA_BYTES)))))
 }
 
 /**

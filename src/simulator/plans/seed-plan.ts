@@ -18,9 +18,9 @@ import { SeededRandom } from '../machines/seeded-random.ts'
 /**
  * How a client uses contexts. A `session` client sends the union of all contexts it has received, on reads too, and
  * mostly uses its own key. A `pipeline` client sends requests on several keys at once, and ignores contexts in `lww`
- * buckets, as a Redis client does.
+ * buckets, as a Redis client does. A `mirror` writes only with the epoch of a standby.
  */
-export type ContextStrategy = 'session' | 'careful' | 'blind' | 'stale' | 'latest' | 'pipeline'
+export type ContextStrategy = 'session' | 'careful' | 'blind' | 'stale' | 'latest' | 'pipeline' | 'mirror'
 
 /** The buckets of the workloads in `scripts/simulator`. That of a data type is named after the type. */
 export const ATOMIC_BUCKET = 'atomic'
@@ -123,10 +123,14 @@ const STRAIN_KINDS = ['slow-member', 'filling-disks', 'machine-crash', 'machine-
 /** Added by `full-plan.ts`. */
 export const UNSENT_KINDS = ['pause-before-send', 'kill-before-send'] as const
 
+/** Added by `quota-plan.ts`. */
+export const QUOTA_KINDS = ['quota', 'standby'] as const
+
 export const EVERY_FAULT_KIND = [
   ...FAULT_KINDS,
   ...STRAIN_KINDS,
   ...UNSENT_KINDS,
+  ...QUOTA_KINDS,
   ...MEMBER_KINDS,
   ...REMOVAL_KINDS,
   ...BUCKET_KINDS,

@@ -1,8 +1,16 @@
 // Collects the violations that checkers find. Each names its guarantee, so that reports and mutant runs can show which
 // check caught a bug. A checker that excuses everything finds nothing, so its verdicts are counted too.
 
-/** What a violation can name: the guarantees, `listing`, and `crash` for an assertion or an exception inside a node. */
-export const GUARANTEES: readonly string[] = [...Array.from({ length: 27 }, (_, i) => `G${i + 1}`), 'listing', 'crash']
+/**
+ * What a violation can name: the guarantees, `listing`, `refusals` for the rules of quotas and standbys, and `crash` for
+ * an assertion or an exception inside a node.
+ */
+export const GUARANTEES: readonly string[] = [
+  ...Array.from({ length: 27 }, (_, i) => `G${i + 1}`),
+  'listing',
+  'refusals',
+  'crash',
+]
 
 export interface Violation {
   /** One of `GUARANTEES`. */

@@ -9,7 +9,14 @@ import type { Ring } from '../../../../src/core/ring/ring.ts'
 import type { Failure, KeyOptions } from '../../../../src/dynamo/coordinator/operations.ts'
 import { latestRing } from '../../../../src/simulator/evidence/holdings.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { ALL_CLOCKS, CLEARING, LONG_HOLD, RECONNECT_MS, spaceOf } from '../../../../src/simulator/evidence/stability.ts'
+import {
+  ALL_CLOCKS,
+  CLEARING,
+  LONG_HOLD,
+  RECONNECT_MS,
+  spaceOf,
+  STANDBY_CHANGE,
+} from '../../../../src/simulator/evidence/stability.ts'
 import { isMovingSince, type World } from '../../../../src/simulator/world.ts'
 
 /** The longest timeout of the clients, and so how long a write that met a fault may hold up the next ones. */
@@ -53,6 +60,7 @@ export function checkForwardedAvailability(
     !stability.isClearSince(ALL_CLOCKS, startedAt - RECONNECT_MS) && 'clocks disagreed',
     primaries.some((name) => !stability.isClearSince(spaceOf(name), since - SPACE_NOTICED_MS)) &&
       'a forwarded write may have met a full disk',
+    !stability.isClearSince(STANDBY_CHANGE, since) && 'a standby was being changed',
     !stability.isClearSince(CLEARING, startedAt) && 'the bucket was being cleared',
     settings.conflict === 'atomic' &&
       awaitsFloor(world, host, bucket, ring, settings.n) &&

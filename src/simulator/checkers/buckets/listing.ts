@@ -56,6 +56,9 @@ export function checkLines(world: World, bucket: string, page: Page, { startedAt
     const shown = writesIn(line.text, key)
     if (shown.includes(undefined))
       world.violations.add('listing', `${key.name} is listed with a value that no client wrote`)
+    for (const write of shown)
+      if (write?.fate === 'void')
+        world.violations.add('G10', `${key.name} is listed with ${write.id}, which was answered as not applied`)
     const isStrict =
       !page.resyncing && isListedStrictly(world, key) && isTrustedSince(world, bucket, key.key, startedAt)
     if (!isStrict || key.conflict !== 'siblings') continue

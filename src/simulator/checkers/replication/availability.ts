@@ -56,6 +56,7 @@ export function checkAvailability(
     outcome.type === 'quorum-not-met' &&
       outcome.replicas.some(({ answer }) => answer === 'refused:not-live') &&
       'a touch raced the end of its value',
+    metChangeOfStandby(failure) && 'the coordinator had not yet learned of a change of the standby',
     waitedForTurn(failure) && 'another conditional write had the turn',
     needsRead(failure) && isDamaged() && 'a copy of the value was damaged',
   )
@@ -64,6 +65,12 @@ export function checkAvailability(
       'G11',
       `a ${kind} of ${key.name} through ${host} failed (${startedAt.toFixed(1)}–${endedAt.toFixed(1)}) though ${reached.join()} are reachable: ${JSON.stringify(outcome)}`,
     )
+}
+
+/** Whether a write began before its coordinator knew of a change of `standby` that it, or the mirror, then knew of. */
+function metChangeOfStandby({ kind, options, admission }: ObservedFailure): boolean {
+  if (kind === 'get' || !admission) return false
+  return admission.hasStandbyChanged || (options.mirrorEpoch ?? 0) > admission.standbyEpoch
 }
 
 /** Whether a conditional write was refused or timed out while another one of its key may have had a turn. */
@@ -122,6 +129,8 @@ export function quorumOf(asked: Level | undefined, byDefault: Level, n: number):
   return quorum === 'bad-quorum' ? Infinity : quorum
 }
 
-function needsRead({ kind, options }: ObservedFailure): boolean {
+/** A PUT to a full bucket reads the key, to see how much it would grow. */
+function needsRead({ kind, options, admission }: ObservedFailure): boolean {
+  if (admission?.mayHaveQuota) return true
   return kind !== 'put' || options.context === 'latest' || 'lease' in options || 'precondition' in options
 }
