@@ -210,6 +210,8 @@ copy_and_restore() {
 }
 if [[ ${#engines[@]} -eq 0 || -n ${TRY_COPY_IMAGE:-} ]]; then copy_and_restore; else say 'skipped the copy in S3: set TRY_COPY_IMAGE'; fi
 
+# The last point may be from the moment in which the key was deleted.
+quorate archive /archive --once >/dev/null || fail 'asking the archive for a point'
 before=$(now)
 quorate delete saved hello >/dev/null
 quorate undo /archive --from "$before" --to now --bucket saved --yes && is_saved || fail 'undoing a deletion'
