@@ -30,6 +30,7 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
     'loop-slice',
     'silence',
     'semaphore',
+    'tenant-shares',
     'sliced-writes',
     'shell-word',
     'escape-text',
@@ -66,7 +67,15 @@ export interface AllowedImports {
 }
 
 /** Importable from everywhere. */
-export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned', 'backoff', 'shell-word', 'escape-text', 'spelling']
+export const OPEN_TO_ALL: readonly string[] = [
+  'errors',
+  'owned',
+  'backoff',
+  'shell-word',
+  'escape-text',
+  'spelling',
+  'tenant-shares',
+]
 
 /** The one file that may compute the name of an import, because the user names the module. */
 export const LOADS_USER_CODE = 'src/tools/cli/merge-simulation.ts'
@@ -122,6 +131,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   backoff: { values: [], packages: [], nodeModules: false },
   'loop-slice': { values: ['ports'], packages: [], nodeModules: false },
   silence: { values: [], packages: [], nodeModules: false },
+  'tenant-shares': { values: [], packages: [], nodeModules: false },
   semaphore: { values: [], types: ['ports'], packages: [], nodeModules: false },
   'sliced-writes': { values: [], packages: [] },
   'shell-word': { values: [], packages: [], nodeModules: false },

@@ -256,8 +256,8 @@ export class Leases {
       const now = this.#plan({ bucket, key, timeoutMs: BACKGROUND_MS }, 0)
       return !('type' in now) && (await askLeaseOwner(this.#deps, now, CHECK, BACKGROUND_MS)) !== 'free'
     }
-    return async (signal) => {
-      const waited = this.#waiters.wait(idOf(plan.name), isTaken, plan.deadlineAt, signal)
+    return async (signal, tenant) => {
+      const waited = this.#waiters.wait(idOf(plan.name), isTaken, plan.deadlineAt, signal, tenant)
       if (waited) this.#counts.waits++
       else this.#counts.waitsRefused++
       await waited

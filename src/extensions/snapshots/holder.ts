@@ -107,7 +107,7 @@ export class Holder {
     if (refusal !== null) return { type: 'snapshot-hold', refusal, mark: 0 }
     const now = clock.monotonic()
     const displaced = partsToEvictForSlot([...this.#parts.values()], request, now)
-    if (displaced === null) return { type: 'snapshot-hold', refusal: 'too-many', mark: 0 }
+    if (typeof displaced === 'string') return { type: 'snapshot-hold', refusal: displaced, mark: 0 }
     for (const part of displaced) this.end(part.request.nonce, 'unused')
 
     const allowedMs = this.#allowance.begin()
@@ -243,7 +243,7 @@ export class Holder {
   /** Ends parts until the others fit. */
   #shrinkTo(bytesMax: number, cause: 'budget' | 'memory'): void {
     while (this.#bytes > bytesMax) {
-      const { state, request } = partToEvictForMemory([...this.#parts.values()], this.#deps.clock.monotonic())
+      const { state, request } = partToEvictForMemory([...this.#parts.values()], bytesMax, this.#deps.clock.monotonic())
       this.#counts.overBudget++
       this.#deps.logger.warn({ bytes: state.bytes, bytesMax }, WARNINGS[cause])
       this.end(request.nonce, cause)

@@ -116,6 +116,14 @@ export const ITERATION_BYTES_MAX: number = 32 * KIB
 
 /** The time limit for one run of a script. A script blocks the node, so this is well below the heartbeat interval. */
 export const SCRIPT_MS_MAX = 250
+/** The share of a node's time that the overruns of all tenants' scripts may take in the long run (`script-overruns.ts`). */
+export const OVERRUN_TIME_SHARE: number = 1 / 200
+/** The overruns beyond which a tenant's slow scripts are refused, and those beyond which all its scripts are. */
+export const OVERRUN_MS_MAX = { slow: 250, all: 750 } as const
+/** What every script costs its token's rate beside its run, even if it is refused: its queueing and its watchdog. */
+export const SCRIPT_OVERHEAD_MS = 0.1
+/** What a script counts for in addition if the interpreter must be replaced after it. */
+export const LUA_RELOAD_MS = 50
 /** The memory of the Lua interpreter, with its garbage and the compiled scripts. */
 export const LUA_BYTES_MAX: number = 64 * MIB
 /** Limits a value that a script returns, encodes or passes to a command. Each element counts 16 extra bytes. */
@@ -132,6 +140,8 @@ export const LUA_JSON_ITEMS_MAX = 250_000
 /** The cache of scripts drops the least recently used ones beyond these. */
 export const SCRIPTS_MAX = 10_000
 export const SCRIPTS_BYTES_MAX: number = 32 * MIB
+/** A tenant that has used no script for this long loses its cached ones if another needs the room. */
+export const TENANT_SCRIPTS_IDLE_MS: number = 24 * 60 * 60 * 1000
 
 /** On the Sentinel port: one connection's subscriptions, the name of each, and what all connections together buffer. */
 export const SUBSCRIPTIONS_MAX = 64

@@ -3,7 +3,7 @@
 //
 // If tasks ran strictly in the order of arrival, one long transaction or a burst of endless scripts would keep all
 // other programs waiting until they time out. So an `Owner` whose tasks outlast a slice goes to the back of the queue,
-// and so does every owner that uses a script which has just been slow.
+// and so does every owner that uses a script which has just been slow, or that belongs to the same tenant.
 //
 // A hook in Lua cannot interrupt a library function such as a pattern match, and `pcall` would catch its error. So V8's
 // watchdog ends a slice with scripts that takes too long, wherever it is. The interpreter is then in an unknown state,
@@ -12,6 +12,7 @@
 // Invariants: an owner's tasks run in order. A slice changes nothing here but its counters, because it can end
 // anywhere.
 
+import type { Tenant } from '../../support/tenant-shares.ts'
 import { hash } from 'node:crypto'
 import { setImmediate, setTimeout } from 'node:timers/promises'
 import { type Context, createContext, Script } from 'node:vm'
@@ -29,6 +30,8 @@ export interface Owner {
   script: Buffer | null
   /** The hash of `script`, once it has been needed. */
   scriptHash?: string
+  /** The tenant of its first script that has one. */
+  tenant?: Tenant
 }
 
 /**
@@ -87,6 +90,7 @@ export class ProgramQueue {
       this.#restsUntil = endedAt + restAfter(endedAt - startedAt)
       for (const task of ended) task.resolve(task.stepsDone)
       if (last === this.#tasks[0]?.owner) this.#moveBack((owner) => owner === last)
+      if (last.tenant !== undefined) this.#moveBack(({ tenant }) => tenant === last.tenant)
       const wasSlow = last.script !== null && this.#restsUntil > endedAt
       if (wasSlow && this.#slowScripts.size < SCRIPTS_MAX) this.#slowScripts.add(scriptHashOf(last))
     }

@@ -44,6 +44,7 @@ import { evictionInstead, overBudget, valueIn } from './oversized.ts'
 import type { Words } from './parser.ts'
 import { PartialReply, type PendingReply } from './partial-reply.ts'
 import { asReply, attempt, NULL_ARRAY, OrdinaryError, type Reply, ReplyError } from './reply.ts'
+import { payerOf } from './script-payer.ts'
 import { hasTransactions, runTransaction, type Work } from './several-keys.ts'
 import { OTHER_DATABASE, type Watch } from './watch.ts'
 
@@ -349,7 +350,7 @@ export class QueuedTransaction {
         const key = declaredKeyOf(words)
         const mayAddKeys =
           path === 'plain-batch' && hasTransactions(bucket, this.#shared) && !usesOnlyDeclaredKeys(words, this.#shared)
-        if (key && !mayAddKeys) return programPlan(keyOf(key), words)
+        if (key && !mayAddKeys) return programPlan(keyOf(key), words, { payer: payerOf(target, this.#shared) })
         return (env) => runScript(command, words, env)
       }
       return this.#localPlanOf(command, words)

@@ -5,6 +5,7 @@
 // keep a principal for the life of a connection, and a revoked token still stops working at once.
 
 import { invariant } from '../../errors.ts'
+import type { Tenant } from '../../support/tenant-shares.ts'
 import type { EventLoop } from './admission.ts'
 import { AuditLog, type AuditedCall } from './audit-log.ts'
 import { type Rejected, rejected, type Principal } from './requests.ts'
@@ -73,6 +74,11 @@ export class AccessControl {
 
   rateOf({ credential }: Principal): TokenRate | undefined {
     return this.#rates.get(credential)
+  }
+
+  /** The name under which a token with a rate gets its share of a pool. */
+  tenantOf({ name, credential }: Principal): Tenant {
+    return name !== null && this.#rates.has(credential) ? name : undefined
   }
 
   /** Calls the listener after each `setTokens`, so that requests that stay open can be authorized again. */

@@ -64,7 +64,7 @@ export function countRequest(
   return { load, rate, pass: principal.pass }
 }
 
-/** Counts the time for which a script has run on this node. */
+/** Counts the time for which a script has run, here or at its key's primary replica. */
 export function countScriptTime(
   { node, access }: Pick<MethodDeps, 'node' | 'access'>,
   { principal, caller, bucket }: Pick<BucketRequest, 'principal' | 'caller' | 'bucket'>,

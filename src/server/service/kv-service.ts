@@ -10,13 +10,22 @@ import type { NodeApi } from '../node/node.ts'
 import { AccessControl } from './access-control.ts'
 import type { Admission } from './admission.ts'
 import { checkNames, checkReady } from './checks.ts'
+import { countScriptTime } from './costs.ts'
 import { Intake, type IntakeNode } from './intake.ts'
 import { lookupOf } from './late-copies.ts'
 import { readAndWait } from './lease-reads.ts'
 import { SERVICE_LIMITS, type ServiceLimits } from './limits.ts'
 import { isPlain, METHODS, type MethodDeps } from './methods.ts'
 import type { NewBuckets } from './new-buckets.ts'
-import type { KeyRequest, LeaseReadRequest, LeaseReadResult, Rejected, RequestOf, ResultOf } from './requests.ts'
+import type {
+  BucketRequest,
+  KeyRequest,
+  LeaseReadRequest,
+  LeaseReadResult,
+  Rejected,
+  RequestOf,
+  ResultOf,
+} from './requests.ts'
 import { Snapshots, type SnapshotsNode } from './snapshots.ts'
 import { Watchers, type WatchersNode } from './watchers.ts'
 
@@ -101,10 +110,16 @@ export class KvService {
     return new Promise((resolve, reject) => this.run(method, request, { resolve, reject }))
   }
 
+  /** Charges a script's run time to the caller. */
+  countScript(request: BucketRequest, runMs: number): void {
+    countScriptTime(this.#deps, request, runMs)
+  }
+
   /** A read with stampede protection, which may wait for another holder of the lease. */
   leaseRead(request: LeaseReadRequest): Promise<LeaseReadResult> {
     const { principal, bucket, key } = request
     return readAndWait(request, {
+      tenant: this.access.tenantOf(principal),
       attempt: (asked) => this.call('leaseRead', asked),
       release: (leaseToken) => this.call('renewLease', { principal, bucket, key, leaseToken, leaseMs: 0 }),
       checkReady: () => this.checkReady(),

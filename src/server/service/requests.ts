@@ -228,9 +228,11 @@ export interface ListRequest extends BucketRequest, HandedDown<ListOptions, (typ
 
 export interface WatchRequest extends BucketRequest {
   readonly key: string
+  /** Whether the request ends after one read, without waiting for a change. */
+  readonly isBrief?: boolean
 }
 
-export interface FeedRequest extends BucketRequest {
+export interface FeedRequest extends BucketRequest, Pick<WatchRequest, 'isBrief'> {
   /** See `ChangesOptions`. */
   readonly skipsLost?: boolean
   readonly hasRoomFor?: (bytes: number) => boolean

@@ -55,7 +55,7 @@ export class Snapshots {
       const { conflict } = settings
       if (conflict !== 'atomic') return { type: 'wrong-bucket-mode', bucket, expected: 'atomic', conflict, configured }
     }
-    const outcome = await this.#node.snapshots.take(buckets, timeoutMs)
+    const outcome = await this.#node.snapshots.take(buckets, timeoutMs, this.#deps.access.tenantOf(principal))
     if (outcome.type !== 'taken') return outcome
     return { type: 'taken', id: sealSnapshotId(outcome.id, node.sealer), takenAtMs: outcome.id.takenAtMs }
   }

@@ -11,7 +11,6 @@ import { countChanges, countRequest } from './costs.ts'
 import {
   CHANGES_CURSOR_CHARS_MAX,
   CHANGES_LIMIT_MAX,
-  FEED_READERS_MAX,
   OPERATION_TIMEOUT_MS,
   OPERATION_TIMEOUT_MS_MAX,
   SHARDS_MAX,
@@ -30,10 +29,11 @@ import {
   type WatchResult,
 } from './requests.ts'
 import { RATED_PAGE_KEYS_MAX } from './token-rate.ts'
+import { type WatcherKind as Kind, WatcherPlaces } from './watcher-places.ts'
 
 export type WatchersNode = Pick<NodeApi, 'watch' | 'changes'>
 
-type Kind = 'watch' | 'changes'
+type OpenRequest = WatchRequest | FeedRequest
 
 export interface Watcher {
   readonly type: 'open'
@@ -67,6 +67,9 @@ export class Watchers {
   readonly #node: WatchersNode
   readonly #deps: MethodDeps
   readonly #open: Record<Kind, Set<Entry>> = { watch: new Set(), changes: new Set() }
+  readonly #waitingPlaces: WatcherPlaces
+  /** Requests that do not wait have places of their own, which idle watchers cannot fill. */
+  readonly #briefPlaces: WatcherPlaces
   /** The result for each outcome. All watchers of a key get the same outcome, so its context is sealed only once. */
   readonly #results = new WeakMap<GetOutcome, WatchResult>()
   /** The sealed changes of each page, which several consumers of a feed may share. */
@@ -76,6 +79,9 @@ export class Watchers {
   constructor(node: WatchersNode, deps: MethodDeps) {
     this.#node = node
     this.#deps = deps
+    const { watchersMax = WATCHERS_MAX } = deps.limits
+    this.#waitingPlaces = new WatcherPlaces(watchersMax)
+    this.#briefPlaces = new WatcherPlaces(watchersMax)
     deps.access.onTokens(() =>
       this.#endAll(({ principal, bucket }, operation) =>
         deps.access.authorize(principal, 'read', { operation, bucket }),
@@ -168,8 +174,8 @@ export class Watchers {
     this.#endAll(() => DRAINING)
   }
 
-  #refusalOf(kind: Kind, request: BucketRequest, invalid: Rejected | null): Rejected | WrongBucketMode | null {
-    const { node, access, limits } = this.#deps
+  #refusalOf(kind: Kind, request: OpenRequest, invalid: Rejected | null): Rejected | WrongBucketMode | null {
+    const { node, access } = this.#deps
     const { principal, bucket, expectConflict: expected } = request
     const rejection =
       access.authorize(principal, 'read', { operation: kind, bucket }) ??
@@ -179,20 +185,22 @@ export class Watchers {
     const { settings, configured } = node.getBucket(bucket)
     if (expected !== undefined && expected !== settings.conflict)
       return { type: 'wrong-bucket-mode', expected, conflict: settings.conflict, configured }
-    const { watchersMax = WATCHERS_MAX } = limits
-    const { watch, changes } = this.counts
-    const limit =
-      watch + changes >= watchersMax
-        ? `${watchersMax} watchers`
-        : kind === 'changes' && changes >= FEED_READERS_MAX && `${FEED_READERS_MAX} readers of change feeds`
-    if (limit === false) return null
-    return rejected('too-many-watchers', `this node already serves its limit of ${limit}; use another node or retry`)
+    return this.#placesFor(request).refusalOf(kind, access.tenantOf(principal))
+  }
+
+  #placesFor({ isBrief }: OpenRequest): WatcherPlaces {
+    return isBrief === true ? this.#briefPlaces : this.#waitingPlaces
   }
 
   /** Returns the function that closes the watcher. */
-  #add(kind: Kind, request: BucketRequest, stop: () => void, onEnd: OnEnd): () => void {
+  #add(kind: Kind, request: OpenRequest, stop: () => void, onEnd: OnEnd): () => void {
+    const places = this.#placesFor(request)
+    const tenant = this.#deps.access.tenantOf(request.principal)
+    places.take(kind, tenant)
     const close = (): void => {
-      if (this.#open[kind].delete(entry)) stop()
+      if (!this.#open[kind].delete(entry)) return
+      places.release(kind, tenant)
+      stop()
     }
     const end: OnEnd = (why) => {
       close()

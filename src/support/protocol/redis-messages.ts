@@ -1,10 +1,13 @@
 // The messages between the Redis front ends of the members.
 
-import { BINARY, BOOLEAN, INTEGER, LABEL, type Message, nullable, oneOf } from './layout.ts'
+import { BINARY, BOOLEAN, INTEGER, LABEL, type Message, nullable, oneOf, optional } from './layout.ts'
 
-/** Reads or changes the receiver's cache of Lua scripts. `bytes` is the source for `add`, and its SHA-1 for `find`. */
+/**
+ * Reads or changes the receiver's cache of Lua scripts. `bytes` is the source for `add`, and its SHA-1 for `find`. With
+ * `tenant`, only the scripts of that token change.
+ */
 export const SCRIPT = {
-  request: { action: oneOf(['add', 'find', 'flush']), bytes: BINARY },
+  request: { action: oneOf(['add', 'find', 'flush']), bytes: BINARY, tenant: optional(LABEL) },
   reply: { source: nullable(BINARY) },
 }
 export type ScriptRequest = Message<'script', typeof SCRIPT.request>

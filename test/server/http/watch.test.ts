@@ -485,7 +485,8 @@ test('watchers have limits, which leave connections for other requests', async (
   await start()
   for (let count = 0; count < FEED_READERS_MAX; count++) await open(`${FEED}?wait=10m`)
   await watchers(FEED_READERS_MAX)
-  expect((await changes({})).code).toBe('too-many-watchers')
+  expect((await changes({ wait: '10m' })).code).toBe('too-many-watchers')
+  expect(await changes({})).toHaveProperty('cursor')
   expect((await ask(WATCH)).status).toBe(404)
 })
 

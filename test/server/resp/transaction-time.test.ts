@@ -17,7 +17,10 @@ function nodeWith(transact: (request: TransactRequest) => Promise<object>): () =
   const shared = {
     databases: { open: () => 'atomic' },
     programs: { sequenceOf: async () => null },
-    service: { call: (_method: string, request: TransactRequest) => transact(request) },
+    service: {
+      access: { tenantOf: () => undefined },
+      call: (_method: string, request: TransactRequest) => transact(request),
+    },
   }
   const env = { shared, target: { bucket: 'redis-0', caller: {} } } as unknown as JobEnv
   return () => runTransaction({ commands: [], keys: [], isWrite: true }, env, ['key']).then(String, String)

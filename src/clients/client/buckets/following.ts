@@ -53,7 +53,7 @@ async function* follow<T>(
   const stopListening = given && onAbort(given, () => ended.abort())
   try {
     while (!hasEnded()) {
-      const result = await next({ waitMs, timeout, signal }).catch(async (error: unknown) => {
+      const result = await next({ waitMs, timeout, signal, mayEndEarly: true }).catch(async (error: unknown) => {
         if (hasEnded()) return 'unchanged' as const
         if (!session.isOutage(error)) throw error
         onError?.(error)

@@ -15,7 +15,11 @@ export interface PollOptions extends WaitOptions {
   readonly waitMs: number
   /** If set, the poll is not retried after a failure. */
   readonly failsFast?: boolean
+  /** If set, a poll that finds no place to wait for `PLACE_WAIT_MS` reads without waiting, which needs no such place. */
+  readonly mayEndEarly?: boolean
 }
+
+const PLACE_WAIT_MS = 1000
 
 export interface Poll<T> extends Pick<Request<T>, 'route'> {
   readonly describe: () => string
@@ -28,20 +32,23 @@ export function poll<T extends { readonly ok: true }>(
   request: Poll<T>,
   options: PollOptions,
 ): Promise<T> {
-  const { waitMs, timeout, signal, failsFast } = options
+  const { waitMs, timeout, signal, failsFast, mayEndEarly } = options
   const timeoutMs = timeout === undefined ? session.timeoutMs : timeoutMsOf(timeout)
   return session.call(request.describe, false, { timeout: waitMs + timeoutMs, signal, isPatient: true }, (call) => {
     const stopListening = onAbort(session.closing.signal, () => call.abort())
+    let waitsUntil = Infinity
     return withRetries<T>(session.topology, call, {
       route: request.route,
       isWrite: false,
       async send(endpoint, shareMs) {
         const cancel = new AbortController()
         call.onStop = () => cancel.abort()
-        const leftMs = Math.max(0, Math.floor(call.deadline - clock.now() - timeoutMs))
+        const leftMs = clock.now() >= waitsUntil ? 0 : Math.max(0, Math.floor(call.deadline - clock.now() - timeoutMs))
         // Half of the time limit remains for other nodes if this one is silent.
         const result = await request.send(endpoint, leftMs, Math.min(shareMs, Math.ceil(timeoutMs / 2)), cancel.signal)
         call.throwIfStopped()
+        if (mayEndEarly && 'fault' in result && result.code === 'too-many-watchers')
+          waitsUntil = Math.min(waitsUntil, clock.now() + PLACE_WAIT_MS)
         // A node that has no room for another watcher still serves other calls, so its breaker stays closed.
         return 'fault' in result && result.fault === 'busy' ? { ...result, fault: 'cluster' } : result
       },

@@ -29,7 +29,7 @@ import { LIST_POSITION } from '../../../support/protocol/listing-messages.ts'
 import type { MessageTable } from '../../../support/protocol/message-table.ts'
 
 /** Why a member does not hold. These travel as their position in the list, so it is append-only. */
-const HOLD_REFUSALS = ['membership-change', 'rebuilding', 'too-many', 'too-frequent'] as const
+const HOLD_REFUSALS = ['membership-change', 'rebuilding', 'too-many', 'too-frequent', 'token-share'] as const
 export type HoldRefusal = (typeof HOLD_REFUSALS)[number]
 
 /** Why no snapshot was taken. Append-only too. No node sends `unused`, which only keeps the later positions. */
@@ -42,6 +42,7 @@ const OBSTACLES = [
   'members-unreachable',
   'too-slow',
   'bucket-change',
+  'token-share',
 ] as const
 export type SnapshotObstacle = (typeof OBSTACLES)[number]
 
@@ -74,6 +75,8 @@ const SNAPSHOT_TAKE = {
     buckets: listOf(BUCKET),
     /** How long the try may wait for its round. */
     waitMs: INTEGER,
+    /** The token with a rate that asks. */
+    tenant: optional(LABEL),
   },
   reply: {
     id: nullable(SNAPSHOT_ID),
@@ -93,7 +96,7 @@ const HELD_BUCKET = tuple({
 })
 
 const SNAPSHOT_HOLD = {
-  request: { nonce: LABEL, membersDigest: LABEL, buckets: listOf(HELD_BUCKET) },
+  request: { nonce: LABEL, membersDigest: LABEL, buckets: listOf(HELD_BUCKET), tenant: optional(LABEL) },
   reply: {
     /** Null if the member holds. */
     refusal: nullable(oneOf(HOLD_REFUSALS)),

@@ -107,9 +107,10 @@ const SNAPSHOT_READS = [
 
 const SNAPSHOTS = [
   'A snapshot needs a majority of complete primary replicas of every key. Those members withhold their replies for its buckets for about two round trips, and for at most 250 ms if something fails.',
-  'If none can be taken, the response is 503 `no-snapshot`, with the `members` that prevent it. Its `obstacle` is `members-unreachable`, `too-slow`, `rebuilding`, `membership-change`, `bucket-change`, `too-many` or `too-frequent`.',
+  'If none can be taken, the response is 503 `no-snapshot`, with the `members` that prevent it. Its `obstacle` is `members-unreachable`, `too-slow`, `rebuilding`, `membership-change`, `bucket-change`, `too-many`, `token-share` or `too-frequent`.',
   'A snapshot has at most 10,000 buckets. Requests are queued: the cluster allows a burst of 20 pauses for snapshots, and then four a second.',
   'A member holds at most 512 snapshots, with 160,000 buckets in all. A new one then ends the one that has been idle longest, or fails.',
+  'A token with a rate may hold at most a quarter of each, and less beside other such tokens. Its next snapshot then ends an idle one of its own, or fails with `token-share`. If memory runs out, the snapshots of a token beyond its share end first.',
   'Each member that holds a snapshot keeps the earlier state of every key that changes, which takes the size of its value and about 500 bytes more. `--snapshot-bytes-max` limits that memory for all snapshots together. Beyond it, the member ends some instead of delaying writes.',
 ]
 

@@ -59,8 +59,9 @@ export function watchRoute(app: FastifyInstance, deps: WatchRouteDeps): void {
     const after = readAfter(headers, query.after)
     const waitMs = readWaitMs(query.wait, 'bad-query') ?? WATCH_WAIT_MS
     const expectConflict = readOption(OPTIONS.expectConflict, headers)
+    const isBrief = waitMs === 0 && !wantsEvents(request)
     const opened = deps.service.watchers.watch(
-      { principal, caller: callerOf(raw), bucket, key, expectConflict },
+      { principal, caller: callerOf(raw), bucket, key, expectConflict, isBrief },
       (result) => responder.onResult(result),
       (why) => responder.onEnd(why),
     )
