@@ -67,7 +67,7 @@ export const SETTING_TEXTS: Readonly<Record<SettingName, SettingTexts>> = {
   },
   quotaBytes: {
     description:
-      'Limits one copy of the keys and values in the whole cluster. Beyond it, a write that would enlarge its key gets 507 `bucket-full`. Not with `eviction`. Shown only if it is set.',
+      'Limits one copy of the keys and values in the whole cluster. Beyond it, a write that would add a key, or over 256 bytes to one, gets 507 `bucket-full`. Not with `eviction`. Shown only if it is set.',
     field: { label: 'Quota', hint: 'For one copy of the keys and values, such as 10GiB.', placeholder: 'none' },
   },
   eviction: {

@@ -45,7 +45,7 @@ export function bodyOf(
   random: Random,
   mayHaveLost: (bucket: string, key: string) => boolean,
 ): Body {
-  const { keys, ops, program, onlyOverwrites, unlockedKeys, valueBytesMax, commitMs = 0, mustNotGrow = false } = options
+  const { keys, ops, program, onlyOverwrites, unlockedKeys, valueBytesMax, commitMs = 0, growthBytesMax } = options
   const steps = ops.map((operation) => {
     const step = stepOf(operation.op, operation, settings, random)
     return mayHaveLost(options.bucket, operation.key) ? withTombstone(step) : step
@@ -54,7 +54,8 @@ export function bodyOf(
   // A retry of a transaction that only reads must get values, so it just runs again.
   const token = isWrite ? tokenOf(options) : null
   // A lock tells the length of the old value, but not that of its metadata.
-  const comparesMeta = ({ content }: KeyOperation): boolean => mustNotGrow && (content?.meta.length ?? 0) > 0
+  const comparesMeta = ({ content }: KeyOperation): boolean =>
+    growthBytesMax !== undefined && (content?.meta.length ?? 0) > 0
   const readByOps = ops.filter((one) => one.op === 'get' || one.op === 'increment' || comparesMeta(one))
   let results: StepResult[] = []
   let givenBytes = 0
@@ -66,7 +67,7 @@ export function bodyOf(
     mayWrite: isWrite,
     mayAddData: program ? isWrite : ops.some(({ op }) => op === 'put' || op === 'increment'),
     valueBytesMax,
-    mustNotGrow,
+    growthBytesMax,
     exempt: options.exempt,
     commitMs,
     token,

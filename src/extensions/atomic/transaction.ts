@@ -8,6 +8,7 @@
 // Invariants: an attempt waits for a lock only while it holds nothing but smaller keys, so attempts cannot deadlock.
 // Nothing is released after a decision with an unknown outcome.
 
+import { growsTooMuch } from '../../core/quota.ts'
 import type { TransactionTooLarge, TransactOptions } from './model/operations.ts'
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import { isSmallerCollection } from '../key-commands/model/collections.ts'
@@ -37,8 +38,9 @@ import { type OptimisticRead, type OptimisticReadDeps, readOptimistically } from
 
 export type TransactionDeps = OptimisticReadDeps & Pick<ProposalBatchDeps, 'random' | 'isClockOff' | 'background'>
 
-export interface TransactionBody
-  extends Pick<Command, 'token' | 'ageMs'>, Pick<TransactOptions, 'mustNotGrow' | 'exempt'> {
+export interface TransactionBody extends Pick<Command, 'token' | 'ageMs'>, Pick<TransactOptions, 'exempt'> {
+  /** See `KeyOptions`. */
+  readonly growthBytesMax?: number | undefined
   /** The keys that the transaction may lock, sorted and without duplicates. */
   readonly keys: readonly string[]
   /** Its other keys. See `TransactOptions`. */
@@ -436,7 +438,7 @@ export class Transaction {
    */
   async #compute(attempt: TransactionAttempt): Promise<Prepared | TransactionEnd> {
     const { lock, cells, readBytes } = attempt
-    const { valueBytesMax, mustNotGrow, exempt, unlockedKeys: keys } = this.#body
+    const { valueBytesMax, growthBytesMax, exempt, unlockedKeys: keys } = this.#body
     const wanted = { keys, groups: this.#groups, bytesMax: READ_BYTES_MAX - readBytes, onlyMissing: false }
     const read = keys.length === 0 ? null : await readOptimistically(this.#deps, this.#waitingPlan, wanted)
     if (read === 'too-large') return READS_TOO_LARGE
@@ -464,27 +466,32 @@ export class Transaction {
     const bytesMax = Math.min(valueBytesMax, ANCHOR_BYTES_MAX - keptBytes)
     if (bytes > bytesMax)
       return { type: 'transaction-too-large', detail: `a transaction writes at most ${bytesMax} bytes (got ${bytes})` }
-    if (mustNotGrow && enlargesKey(attempt, writes, exempt)) return { type: 'failed', reply: BUCKET_FULL }
+    if (growthBytesMax !== undefined && exceedsQuota(attempt, writes, growthBytesMax, exempt))
+      return { type: 'failed', reply: BUCKET_FULL }
     if (needsSpace && this.#full !== null) return { type: 'failed', reply: this.#full }
     return { writes, needsSpace, verdict: computed.verdict }
   }
 }
 
-function enlargesKey(
+function exceedsQuota(
   { cells, sizes }: TransactionAttempt,
   writes: Lock['writes'],
+  growthBytesMax: number,
   exempt: TransactOptions['exempt'],
 ): boolean {
-  let totalBytes = 0
+  let exemptBytes = 0
+  let freedBytes = 0
   for (const [key, { value, keepsContent }] of writes) {
     if (keepsContent) continue
     const before = cells.get(key)?.value ?? null
     const unreadBytes = (sizes.get(key) ?? 0) - (before?.content.bytes.length ?? 0)
-    const bytes = growthOf(before, value, key.length) - unreadBytes
-    if (bytes > 0 && key !== exempt?.key) return true
-    totalBytes += bytes
+    const growth = growthOf(before, value, key.length)
+    const bytes = growth.bytes - unreadBytes
+    if (key === exempt?.key) exemptBytes = bytes
+    else if (growsTooMuch({ ...growth, bytes }, growthBytesMax)) return true
+    else freedBytes += Math.max(0, -bytes)
   }
-  return totalBytes > (exempt?.extraBytes ?? 0)
+  return exemptBytes > freedBytes + (exempt?.extraBytes ?? 0)
 }
 
 interface Prepared extends Pick<Lock, 'writes'> {

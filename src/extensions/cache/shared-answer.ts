@@ -28,7 +28,7 @@ const SHARING: Record<Exclude<keyof GetOptions, HandedDownName> | 'explain' | 'e
   context: 'per caller',
   relaxesLimits: 'no effect on reads',
   exceedsQuota: 'no effect on reads',
-  mustNotGrow: 'no effect on reads',
+  growthBytesMax: 'no effect on reads',
   mirrorEpoch: 'no effect on reads',
   salvage: 'never shared',
 }

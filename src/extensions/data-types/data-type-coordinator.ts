@@ -90,7 +90,7 @@ export class DataTypeCoordinator {
     if (plan.settings.conflict !== 'counter') return this.#refuse('increment-unsupported', options)
     if (couldPass(options.precondition)) return this.#refuse('condition-unsupported', options)
     // Only its first increment enlarges a counter, and one with a condition is never applied.
-    if (options.mustNotGrow && options.precondition === undefined) {
+    if (options.growthBytesMax !== undefined && options.precondition === undefined) {
       const read = await this.get(options)
       if (read.type === 'not-found') return { type: 'bucket-full', receipt: read.receipt }
       if (read.type !== 'found') return read

@@ -1,5 +1,6 @@
 // The operations on counters, sets and maps, as pure steps from one state to the next. `key-writer.ts` runs them.
 
+import { growsTooMuch } from '../../core/quota.ts'
 import type { Window } from '../../dynamo/coordinator/at-most-once/paused-writes.ts'
 import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/at-most-once/idempotency.ts'
 import type { DeleteOptions, IncrementOptions, UpdateOptions } from '../../dynamo/coordinator/operations.ts'
@@ -160,7 +161,7 @@ export function incrementing(
 }
 
 export function updating(options: UpdateOptions): Edit<Collection> {
-  const { remove, set, add: elements = [] } = options
+  const { remove, set, add: elements = [], growthBytesMax } = options
   const put = set ?? elements.map((element) => [element, ''] as const)
   const token = tokenOf(options, JSON.stringify([put, remove]))
   const isBackdated = set !== undefined && options.timestamp !== undefined
@@ -169,7 +170,7 @@ export function updating(options: UpdateOptions): Edit<Collection> {
   const namesAdditions = (set ?? options.add) !== undefined
   const onlyRemoves = put.length === 0 && (remove.length > 0 || !namesAdditions)
   return {
-    needsRead: remove.length > 0 || onlyRemoves || isBackdated || options.mustNotGrow === true,
+    needsRead: remove.length > 0 || onlyRemoves || isBackdated || growthBytesMax !== undefined,
     ownsShare: false,
     needsFloors: false,
     renewsExpiry: true,
@@ -183,7 +184,11 @@ export function updating(options: UpdateOptions): Edit<Collection> {
       if (!exists && onlyRemoves) return { state: before, exists }
       const state = change(before, changes, write, options.context?.seen ?? null)
       const size = sizeOf(state)
-      if (options.mustNotGrow && (!exists || size.bytes > sizeOf(before).bytes)) return { type: 'bucket-full' }
+      if (growthBytesMax !== undefined) {
+        const mayCreate = options.exceedsQuota === 'small' && growthBytesMax > 0
+        const growth = { isNewKey: !exists && !mayCreate, bytes: size.bytes - sizeOf(before).bytes }
+        if (growsTooMuch(growth, growthBytesMax)) return { type: 'bucket-full' }
+      }
       // Concurrent updates may have exceeded a limit together. Only growth is refused.
       const allowance = options.relaxesLimits ? GROWTH_MAX : 1
       const exceeds = (measure: 'elements' | 'bytes', most: number): boolean =>

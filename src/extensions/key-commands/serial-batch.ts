@@ -5,20 +5,12 @@
 // never stored.
 
 import { backoffStep } from '../../support/backoff.ts'
-import {
-  afterExpiry,
-  afterGuard,
-  applyStep,
-  type Cell,
-  GET,
-  growthOf,
-  type Step,
-  type StepResult,
-} from './model/steps.ts'
+import { afterExpiry, afterGuard, applyStep, type Cell, GET, type Step, type StepResult } from './model/steps.ts'
 import { NO_META } from '../../core/causality/version.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { CommandReply } from '../atomic/model/messages.ts'
+import { exceedsQuota } from '../atomic/model/proposal.ts'
 import { BUCKET_FULL, type CommandTally, failureOf, type Job, NO_TALLY } from './job.ts'
 
 export interface SerialBatchDeps {
@@ -119,7 +111,7 @@ export class SerialBatch {
         this.#succeed(jobs, applied, NO_TALLY)
         continue
       }
-      if (jobs.some(({ command }) => command.mustNotGrow) && growthOf(base.value, cell.value) > 0) {
+      if (jobs.some(({ command }) => exceedsQuota(command, base, cell))) {
         this.#noteFull(jobs, BUCKET_FULL)
         continue
       }

@@ -61,6 +61,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<{ app: F
   app.setErrorHandler(errors.answerError)
   app.decorateRequest('routedAtMs', 0)
   app.decorateRequest('principal')
+  app.decorateReply('problemCode', null)
   decorateForAudit(app)
   app.addHook('onRoute', documentPermission)
   const document = openApiDocument(app, node.version, NAMED_SCHEMAS)
@@ -219,8 +220,12 @@ function measureResponses(app: FastifyInstance, parts: AppParts): RouteHooks['re
     if (typeof payload === 'string' || Buffer.isBuffer(payload)) request.responseBytes = Buffer.byteLength(payload)
     // A request that the listening server refused is not counted in its route's metrics.
     const route = refusalOnArrival(request.raw) === null ? request.routeOptions.url : undefined
-    const isOverQuota = reply.statusCode === 507 && String(payload).includes('"code":"bucket-full"')
-    record(request, route, reply.statusCode, isOverQuota ? OVER_QUOTA_COUNTS_AS : reply.statusCode)
+    record(
+      request,
+      route,
+      reply.statusCode,
+      reply.problemCode === 'bucket-full' ? OVER_QUOTA_COUNTS_AS : reply.statusCode,
+    )
     done()
   })
   return record

@@ -151,7 +151,7 @@ export const OPTIONS = {
   exceedsQuota: option(
     'exceedsQuota',
     BOOLEAN,
-    'Lets a write take its bucket beyond `quotaBytes`, as a restore must. It has no effect without the scope `admin`.',
+    'Lets a write store a value of up to 256 bytes under a new key of a full bucket, until its ceiling. With the scope `admin` it lifts the quota, as a restore needs, and only then does it affect a transaction.',
   ),
   mirrorEpoch: option(
     'mirrorEpoch',

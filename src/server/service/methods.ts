@@ -408,7 +408,8 @@ function prepare(
   }
   if (request.ignoresContext === true) options.ignoresContext = true
   if (request.relaxesLimits === true) options.relaxesLimits = true
-  if (request.exceedsQuota === true) options.exceedsQuota = deps.access.allows(request.principal, 'admin')
+  if (request.exceedsQuota === true)
+    options.exceedsQuota = deps.access.allows(request.principal, 'admin') ? 'any' : 'small'
   if (request.mirrorEpoch !== undefined) options.mirrorEpoch = request.mirrorEpoch
   return (
     checkNames(request.bucket, request.key) ??

@@ -88,11 +88,9 @@ type HandedDown<Options, Names extends keyof Options> = { readonly [Name in Name
 export interface KeyRequest
   extends
     BucketRequest,
-    HandedDown<
-      GetOptions & PutOptions,
-      HandedDownName | 'relaxesLimits' | 'exceedsQuota' | 'mirrorEpoch' | 'times' | 'salvage'
-    > {
+    HandedDown<GetOptions & PutOptions, HandedDownName | 'relaxesLimits' | 'mirrorEpoch' | 'times' | 'salvage'> {
   readonly key: string
+  readonly exceedsQuota?: boolean | undefined
   readonly timeoutMs?: number | undefined
   /** A W3C `traceparent` with its `tracestate` (`telemetry/trace-context.ts`), passed on to peers. */
   readonly trace?: string | null | undefined

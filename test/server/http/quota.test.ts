@@ -3,7 +3,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
-import { SessionBucket } from '../../../src/clients/adapters/session-bucket.ts'
 import { connect, StorageFullError } from '../../../src/clients/client/index.ts'
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
@@ -20,6 +19,7 @@ const db = await connect([url])
 afterAll(() => db.close())
 
 const FULL = '507 bucket-full not-applied'
+const EXCEEDING = { 'quorate-exceed-quota': 'true' }
 const LARGE = 'x'.repeat(2000)
 
 async function ask(line: string, body: string | object = '', headers: Record<string, string> = {}) {
@@ -48,29 +48,32 @@ const withValues = (bucket: string, conflict: BucketSettings['conflict']): Promi
     Promise.all([ask(`PUT kv/${bucket}/large`, LARGE), ask(`PUT kv/${bucket}/k`, '999')]),
   )
 
-test.for(['siblings', 'lww', 'atomic'] as const)('only the puts that enlarge a key are refused: %s', async (bucket) => {
-  await withValues(bucket, bucket)
-  const latest = { 'quorate-context': 'latest' }
-  expect(await ask(`PUT kv/${bucket}/new`, 'v')).toBe(FULL)
-  expect(await ask(`GET kv/${bucket}/new`)).toBe('404 not-found')
-  expect(await ask(`PUT kv/${bucket}/k`, 'four', latest)).toBe(FULL)
-  expect(await ask(`PUT kv/${bucket}/k`, 'two', { ...latest, 'quorate-meta-a': 'b' })).toBe(FULL)
-  expect(await ask(`PUT kv/${bucket}/k`, 'two', latest)).toBe('ok')
-  expect(await ask(`PUT kv/${bucket}/k`, 'v')).toBe(bucket === 'siblings' ? FULL : 'ok')
-  const context = (await fetch(`${url}/v1/kv/${bucket}/k`)).headers.get('quorate-context') ?? ''
-  expect(await ask(`PUT kv/${bucket}/k`, 'w', { 'quorate-context': context })).toBe('ok')
-  if (bucket !== 'siblings') expect(await ask(`POST kv/${bucket}/k/touch?ttl=60`)).toBe('ok')
-  const ops = [
-    ...['a', 'b'].map((key) => ({ op: 'put', bucket, key, text: 'v' })),
-    { op: 'put', bucket, key: 'large', text: LARGE, context: 'latest' },
-    { op: 'delete', bucket, key: 'k' },
-  ]
-  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ ops }) }
-  const { results } = (await (await fetch(`${url}/v1/batch`, request)).json()) as { results: { status: number }[] }
-  expect(results.map(({ status }) => status)).toEqual([507, 507, 204, 204])
-  await node.putBucket(bucket, { quotaBytes: null })
-  expect(await ask(`PUT kv/${bucket}/new`, 'v')).toBe('ok')
-})
+test.for(['siblings', 'lww', 'atomic'] as const)(
+  'only the puts that add a key, or much to one, are refused: %s',
+  async (bucket) => {
+    await withValues(bucket, bucket)
+    const latest = { 'quorate-context': 'latest' }
+    expect(await ask(`PUT kv/${bucket}/new`, 'v')).toBe(FULL)
+    expect(await ask(`GET kv/${bucket}/new`)).toBe('404 not-found')
+    expect(await ask(`PUT kv/${bucket}/k`, 'x'.repeat(3 + 257), latest)).toBe(FULL)
+    expect(await ask(`PUT kv/${bucket}/k`, 'two', { ...latest, 'quorate-meta-a': 'b'.repeat(256) })).toBe(FULL)
+    expect(await ask(`PUT kv/${bucket}/k`, 'x'.repeat(3 + 256), latest)).toBe('ok')
+    expect(await ask(`PUT kv/${bucket}/k`, 'x'.repeat(257))).toBe(bucket === 'siblings' ? FULL : 'ok')
+    const context = (await fetch(`${url}/v1/kv/${bucket}/k`)).headers.get('quorate-context') ?? ''
+    expect(await ask(`PUT kv/${bucket}/k`, 'w', { 'quorate-context': context })).toBe('ok')
+    if (bucket !== 'siblings') expect(await ask(`POST kv/${bucket}/k/touch?ttl=60`)).toBe('ok')
+    const ops = [
+      ...['a', 'b'].map((key) => ({ op: 'put', bucket, key, text: 'v' })),
+      { op: 'put', bucket, key: 'large', text: LARGE, context: 'latest' },
+      { op: 'delete', bucket, key: 'k' },
+    ]
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ ops }) }
+    const { results } = (await (await fetch(`${url}/v1/batch`, request)).json()) as { results: { status: number }[] }
+    expect(results.map(({ status }) => status)).toEqual([507, 507, 204, 204])
+    await node.putBucket(bucket, { quotaBytes: null })
+    expect(await ask(`PUT kv/${bucket}/new`, 'v')).toBe('ok')
+  },
+)
 
 test('a full bucket of counters takes no new key', async () => {
   await full('counters', { conflict: 'counter' }, async () => {
@@ -86,11 +89,19 @@ test('sets and maps can shrink, also if the client has combined a removal with a
   await full('maps', { conflict: 'map' }, () => ask('POST kv/maps/k/update', { set: { large: LARGE, a: 10, b: 1 } }))
   const change = (bucket: string, ...bodies: object[]) =>
     Array.fromAsync(bodies.values().map((body) => ask(`POST kv/${bucket}/k/update`, body)))
-  expect(await change('sets', { add: ['e'] }, { add: ['a'] }, { remove: ['a'] })).toEqual([FULL, 'ok', 'ok'])
-  expect(await change('maps', { set: { a: 100 } }, { set: { a: 20 } }, { remove: ['b'] })).toEqual([FULL, 'ok', 'ok'])
+  expect(await change('sets', { add: ['e'.repeat(257)] }, { add: ['e'] }, { remove: ['a'] })).toEqual([
+    FULL,
+    'ok',
+    'ok',
+  ])
+  expect(await change('maps', { set: { a: 'x'.repeat(300) } }, { set: { a: 200 } }, { remove: ['b'] })).toEqual([
+    FULL,
+    'ok',
+    'ok',
+  ])
   expect(await ask('POST kv/sets/new/update', { add: [] })).toBe(FULL)
   const sets = await db.sets('sets')
-  const calls = [sets.add('k', ['first']), sets.add('k', ['second']), sets.remove('k', ['b'])]
+  const calls = [sets.add('k', ['1'.repeat(300)]), sets.add('k', ['2'.repeat(300)]), sets.remove('k', ['b'])]
   expect((await Promise.allSettled(calls)).map(({ status }) => status)).toEqual(['rejected', 'rejected', 'fulfilled'])
 })
 
@@ -156,26 +167,10 @@ test('the client fails at once, and can still delete in transactions, and renew 
   await lock.release()
 })
 
-test('a logout works, also of a session that is not stored', async () => {
-  await withValues('sessions', 'siblings')
-  const sessions = new SessionBucket({ url }, 60_000)
-  onTestFinished(() => sessions.close())
-  for (const id of ['k', 'unknown']) {
-    await sessions.destroy(id)
-    expect((await sessions.load(id)).markerTtlMs).toBeGreaterThan(0)
-  }
-})
-
-test('far above its quota, a bucket takes only the markers and records that replace as much', async () => {
+test('at its ceiling, a bucket takes only the records of transactions that free as much', async () => {
   const fill = async (bucket: string) => {
     for (const key of 'abc') await ask(`PUT kv/${bucket}/${key}`, 'x'.repeat(400_000))
   }
-  await full('far-sessions', {}, async () => [await fill('far-sessions'), await ask('PUT kv/far-sessions/k', LARGE)])
-  const sessions = new SessionBucket({ url, bucket: 'far-sessions' }, 60_000)
-  onTestFinished(() => sessions.close())
-  await sessions.destroy('k')
-  await expect(sessions.destroy('unknown')).rejects.toMatchObject({ code: 'bucket-full' })
-
   await full('far-accounts', { conflict: 'atomic' }, () => fill('far-accounts'))
   const accounts = await db.atomic<string>('far-accounts')
   const remove = (key: string) => accounts.transaction((tx) => tx.delete(key), { idempotencyKey: key })
@@ -187,7 +182,7 @@ test('a transaction may overwrite a value and its metadata with as much', async 
   const put = (text: string) =>
     ask('POST transactions/overwritten', { ops: [{ op: 'put', key: 'k', text, meta: { a: 'b' } }] })
   await full('overwritten', { conflict: 'atomic' }, () => put(LARGE))
-  expect([await put(LARGE), await put(`${LARGE}x`)]).toEqual(['ok', FULL])
+  expect([await put(LARGE), await put(LARGE + 'x'.repeat(257))]).toEqual(['ok', FULL])
 })
 
 test('a standby ignores its quota', async () => {
@@ -196,21 +191,82 @@ test('a standby ignores its quota', async () => {
   expect(await ask('PUT kv/standby/new', 'v', { 'quorate-mirror': '1' })).toBe('ok')
 })
 
-test('only admin may exceed a quota', async () => {
-  await withValues('tenant', 'lww')
+/** Sends requests with the token `admin`, or with `tenant`, which may only read and write. Each gives its status. */
+async function withTokens() {
   const access = new AccessControl(hashToken, new AuditLog(SILENT_LOGGER, () => 0))
-  access.setTokens(
-    ['admin', 'write:tenant'].map((scope, at) => ({ name: `t${at}`, hash: hashToken(`t${at}`), scopes: [scope] })),
-  )
+  const scopes = { admin: ['admin'], tenant: ['read:*', 'write:*'] }
+  access.setTokens(Object.entries(scopes).map(([name, some]) => ({ name, hash: hashToken(name), scopes: some })))
   const app = await buildHttpApp({ node, logger: null, access })
   onTestFinished(() => app.close())
-  const put = async (token: string, exceeds: boolean) => {
-    const headers = { authorization: `Bearer ${token}`, 'quorate-exceed-quota': String(exceeds) }
-    return (await app.inject({ method: 'PUT', url: '/v1/kv/tenant/new?relaxLimits=true', payload: 'v', headers }))
-      .statusCode
+  return async (token: keyof typeof scopes, line: string, payload: string | object, headers: object = EXCEEDING) => {
+    const [method, path] = line.split(' ') as ['PUT' | 'POST', string]
+    const answer = await app.inject({
+      method,
+      url: `/v1/${path}`,
+      payload,
+      headers: { authorization: `Bearer ${token}`, ...headers },
+    })
+    return path === 'batch' ? answer.json<{ results: { status: number }[] }>().results[0]!.status : answer.statusCode
   }
-  expect([await put('t1', true), await put('t0', false), await put('t0', true)]).toEqual([507, 507, 201])
+}
+
+test('any writer may exceed a quota with a small value, and only admin with a large one', async () => {
+  await withValues('tenant', 'lww')
+  const send = await withTokens()
+  const [small, large] = ['x'.repeat(256), 'x'.repeat(257)]
+  expect(await send('tenant', 'PUT kv/tenant/a?relaxLimits=true', large)).toBe(507)
+  expect(await send('admin', 'PUT kv/tenant/a', small, { 'quorate-exceed-quota': 'false' })).toBe(507)
+  expect(await send('admin', 'PUT kv/tenant/a', large)).toBe(201)
+  expect(await send('tenant', 'PUT kv/tenant/b', small)).toBe(201)
+  const batch = (text: string) =>
+    send('tenant', 'POST batch', { ops: [{ op: 'put', bucket: 'tenant', key: 'c', text }] })
+  expect([await batch(large), await batch(small)]).toEqual([507, 201])
+
+  await full('tenant-sets', { conflict: 'set' }, () =>
+    ask('POST kv/tenant-sets/k/update', { add: ['a'.repeat(900), 'b'.repeat(900)] }),
+  )
+  const add = (element: string) => send('tenant', 'POST kv/tenant-sets/new/update', { add: [element] })
+  expect(await add(large)).toBe(507)
+  expect(await add('small')).toBeLessThan(300)
 })
+
+const STATES = ['full', 'at its ceiling'] as const
+
+test.for(STATES.flatMap((state) => (['siblings', 'lww', 'atomic'] as const).map((mode) => [mode, state] as const)))(
+  'a %s bucket that is %s refuses the same random writes as a plain model',
+  async ([conflict, state]) => {
+    const bucket = `model-${conflict}-${state.length}`
+    const send = await withTokens()
+    const sizes = new Map([...'abc'].map((key) => [key, 300]))
+    await full(bucket, { conflict }, async () => {
+      for (const key of 'xyz') await ask(`PUT kv/${bucket}/${key}`, 'x'.repeat(state === 'full' ? 1000 : 400_000))
+      for (const [key, size] of sizes) await ask(`PUT kv/${bucket}/${key}`, 'x'.repeat(size))
+    })
+    let seed = 160 + bucket.length
+    const pick = <T>(list: readonly T[]): T => list[(seed = (seed * 48_271) % 2_147_483_647) % list.length]!
+    const ways = ['put', 'batch', ...(conflict === 'atomic' ? ['transaction'] : [])]
+    for (let step = 0; step < 40; step++) {
+      const [key, way, exceeds] = [pick([...'abc', `new${step}`]), pick(ways), pick([true, false])]
+      const before = sizes.get(key)
+      const size = Math.max(1, (before ?? 0) + pick([-100, 0, 1, 256, 257]))
+      const text = 'x'.repeat(size)
+      const headers = exceeds ? EXCEEDING : {}
+      const requests = {
+        put: [`PUT kv/${bucket}/${key}`, text, { ...headers, 'quorate-context': 'latest' }],
+        batch: ['POST batch', { ops: [{ op: 'put', bucket, key, text, context: 'latest' }] }, headers],
+        transaction: [`POST transactions/${bucket}`, { ops: [{ op: 'put', key, text }] }, headers],
+      } as const
+      const [line, body, sent] = requests[way as keyof typeof requests]
+      const status = await send('tenant', line, body, sent)
+      const fits = before !== undefined && size <= before + (state === 'full' ? 256 : 0)
+      const isTaken = fits || (state === 'full' && exceeds && way !== 'transaction' && size <= 256)
+      expect(status < 300 || status, `${way} of ${size} bytes over ${before}`).toBe(isTaken || 507)
+      if (isTaken) sizes.set(key, size)
+      const stored = await fetch(`${url}/v1/kv/${bucket}/${key}`)
+      expect(stored.ok ? (await stored.text()).length : undefined).toBe(sizes.get(key))
+    }
+  },
+)
 
 test('an import stops at the quota, and says so', async () => {
   await node.putBucket('imported', { conflict: 'lww', quotaBytes: 100_000 })

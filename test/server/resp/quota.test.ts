@@ -1,4 +1,4 @@
-// A full database answers OOM to the commands, transactions and scripts that would enlarge a key, and runs all others.
+// A full database answers OOM to the commands, transactions and scripts that would add a key or much to one, and runs all others.
 
 import { afterAll, expect, test, vi } from 'vitest'
 import { InMemoryPorts } from './in-memory-ports.ts'
@@ -12,6 +12,7 @@ const script = (call: string, ...keys: string[]): string[] => [
   String(keys.length),
   ...keys,
 ]
+const MUCH = 'm'.repeat(300)
 const isOom = (reply: unknown): boolean => String(reply).startsWith('-OOM ')
 
 async function fullDatabase(database: number, ...commands: string[]) {
@@ -24,7 +25,9 @@ async function fullDatabase(database: number, ...commands: string[]) {
 test('an atomic database', async () => {
   const client = await fullDatabase(0, 'SET n 9', 'HSET h f v g w', 'SADD s x y', 'ZADD z 1 x 2 y', 'SET c v')
   const refused = [
-    ...['SET new v', 'SET a four', 'APPEND a x', 'INCR new', 'HSET h new v', 'SADD s z', 'MSET a v new v'],
+    ...['SET new v', `SET a ${MUCH}`, `APPEND a ${MUCH}`, 'INCR new', `HSET h new ${MUCH}`, `SADD s ${MUCH}`],
+    ...['MSET a v new v', `MSET a v b ${MUCH}`],
+    script(`'APPEND', KEYS[1], '${MUCH}'`, 'a'),
     script("'SET', KEYS[1], 'v'", 'new'),
     script("'SET', KEYS[2], 'v'", 'a', 'new'),
   ]
@@ -34,13 +37,21 @@ test('an atomic database', async () => {
 
   const allowed = [
     ...['SET a six', 'MSET a ten b ten', 'INCR n', 'HSET h f u', 'HDEL h g', 'SREM s x', 'ZREM z x', 'EXPIRE a 60'],
-    ...['SET a longer NX', 'HGET h f', 'DEL c n'],
+    ...['SET c longer', 'APPEND c x', 'HSET h out 1', `MSET b ${MUCH.slice(50)} c ${MUCH.slice(50)}`],
+    script("'APPEND', KEYS[1], 'x'", 'c'),
+    script("'APPEND', KEYS[2], 'x'", 'b', 'c'),
+    ...[`SET a ${MUCH} NX`, 'HGET h f', 'DEL c n'],
     script("'PEXPIRE', KEYS[1], 60000", 'a'),
     script("'DEL', KEYS[2]", 'a', 'z'),
   ]
   for (const command of allowed) expect(String((await client.pipeline(command))[0]), String(command)).not.toMatch(/^-/)
-  expect((await client.pipeline('MULTI', 'DEL b', 'SREM s y', 'EXEC')).at(-1)).toEqual(['*2', ':1', ':1'])
-  const mixed = await client.pipeline('SET x 1', 'HDEL h f', 'SET y 1', 'SET a longer', 'EXPIRE a 90', 'GET a')
+  expect((await client.pipeline('MULTI', 'DEL b', 'SREM s y', 'HSET h more 1', 'EXEC')).at(-1)).toEqual([
+    '*3',
+    ':1',
+    ':1',
+    ':1',
+  ])
+  const mixed = await client.pipeline('SET x 1', 'HDEL h f', 'SET y 1', `SET a ${MUCH}`, 'EXPIRE a 90', 'GET a')
   expect(mixed.map((reply) => isOom(reply) || reply)).toEqual([true, ':1', true, true, ':1', '$ten'])
   expect(await client.pipeline('FLUSHDB')).toEqual(['+OK'])
   await vi.waitUntil(async () => (await client.pipeline('SET new v'))[0] === '+OK')
@@ -48,6 +59,6 @@ test('an atomic database', async () => {
 
 test('an lww database', async () => {
   const client = await fullDatabase(2)
-  const replies = await client.pipeline('SET new v', 'SET a six', 'SET other v', 'DEL b')
+  const replies = await client.pipeline('SET new v', 'SET a longer', 'SET other v', 'DEL b')
   expect(replies.map((reply) => isOom(reply) || reply)).toEqual([true, '+OK', true, ':1'])
 })

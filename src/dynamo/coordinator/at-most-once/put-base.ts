@@ -1,5 +1,5 @@
 // Finds the base of a PUT: either the context that the new version supersedes, or an earlier attempt of the same write.
-// The key is read for that if the PUT has a precondition, may repeat an earlier attempt, must not enlarge the key, or has
+// The key is read for that if the PUT has a precondition, may repeat an earlier attempt, is for a full bucket, or has
 // `latest`, which asks to supersede whatever the key holds. A conditional DELETE finds its base in the same way.
 //
 // Invariant: an attempt never supersedes another attempt of the same write, unless that one is the first of a fenced write.
@@ -12,6 +12,7 @@ import { entityTag } from '../../../core/causality/key-state-digest.ts'
 import { EMPTY_KEY_STATE } from '../../../core/causality/key-state.ts'
 import { type AttemptToken, type TokenUse, useOf, type WriteToken } from '../../../core/at-most-once/tokens.ts'
 import type { Version } from '../../../core/causality/version.ts'
+import { growsTooMuch } from '../../../core/quota.ts'
 import { contextOf, preconditionFails, readReceipt, shown } from '../answers.ts'
 import { diagnosticsOf } from '../explanation.ts'
 import type { Failure, PutOptions } from '../operations.ts'
@@ -19,7 +20,7 @@ import { baseReadPlan, byPrimaries, type KeyPlan } from '../plan.ts'
 import type { ReadingDeps, ReadResult, ReadUnderSettings } from '../read/quorum-read.ts'
 import { readBeforeWrite, readCurrent, type ReadInTurn } from '../read/read-before-write.ts'
 import type { ExpiryRecorder } from '../write/expiry-recorder.ts'
-import { enlargesKey } from '../write/key-growth.ts'
+import { growthByPut } from '../write/key-growth.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread, tokenWindowOf } from './paused-writes.ts'
 import type { StartedRequest, WriteAttempt } from '../write/quorum-write.ts'
 import { attemptTokenOf, firstTokenOf, retryTokenOf, type TokenedWrite, type WriteOptions } from './write-tokens.ts'
@@ -49,7 +50,7 @@ interface BaseRequest extends TokenedWrite {
 export function givenBase(started: StartedRequest, options: PutOptions): PutBase | null {
   const { context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
   const mayBeRetry = idempotencyKey !== undefined || retryTokenOf(started.plan, options) !== null
-  if (context === 'latest' || precondition !== undefined || mayBeRetry || options.mustNotGrow) return null
+  if (context === 'latest' || precondition !== undefined || mayBeRetry || isBucketFull(options)) return null
   // The timestamp of a backdated write depends on whether the value that it replaces can expire.
   if (options.timestamp !== undefined) return null
   return { started, context, attempt: null, token: firstTokenOf(started.plan, options), read: null }
@@ -106,7 +107,7 @@ async function findBase(
     return { type: 'precondition-failed', etag, ...diagnosticsOf(readReceipt(plan, recorded), explanation) }
   }
   const superseded = supersedesRead(options) ? contextOf(found.keyState) : clientContextOf(options)
-  if (options.mustNotGrow && 'content' in options && enlargesKey(plan, options, versions, superseded))
+  if (exceedsQuota(plan, options, versions, superseded))
     return { type: 'bucket-full', ...diagnosticsOf(readReceipt(plan, found), explanation) }
   return baseForNewAttempt(started, request, superseded, found)
 }
@@ -125,7 +126,7 @@ function readNeedsOf(options: WriteOptions, asked: TokenUse | null): ReadNeeds {
   const { seen, tokenTombstones } = clientContextOf(options)
   const hasSeenEarlierAttempt = asked !== null && tokenTombstones.some((used) => isRetryOf(asked, used))
   return {
-    mustSucceed: hasSeenEarlierAttempt || options.mustNotGrow === true,
+    mustSucceed: hasSeenEarlierAttempt || isBucketFull(options),
     isByPrimaries: false,
     mustInclude: asked === null || seen.isEmpty ? null : seen,
   }
@@ -173,6 +174,20 @@ function baseForRetry(
 /** Whether the write supersedes what its read finds, instead of the client's context. */
 function supersedesRead({ context, precondition }: WriteOptions): boolean {
   return context === 'latest' || precondition !== undefined
+}
+
+function isBucketFull({ growthBytesMax }: WriteOptions): boolean {
+  return growthBytesMax !== undefined
+}
+
+function exceedsQuota(
+  plan: KeyPlan,
+  options: WriteOptions,
+  live: readonly Version[],
+  superseded: CausalContext,
+): boolean {
+  if (options.growthBytesMax === undefined || !('content' in options)) return false
+  return growsTooMuch(growthByPut(plan, options, live, superseded), options.growthBytesMax)
 }
 
 function clientContextOf({ context }: WriteOptions): CausalContext {

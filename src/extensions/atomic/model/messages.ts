@@ -105,7 +105,8 @@ const COMMAND = {
     token: nullable(TOKEN),
     ageMs: MILLISECONDS,
     locking: optional(LOCKING),
-    mustNotGrow: optional(BOOLEAN),
+    isBucketFull: optional(BOOLEAN),
+    growthBytesMax: optional(INTEGER),
   },
   reply: allComputed({
     /** See `CommandResult` for `mismatch`, `too-old`, `locked` and `bucket-full`. */

@@ -65,7 +65,7 @@ export interface TransactOptions extends KeyOptions, RetryOptions {
   readonly commitMs?: number | undefined
   /** The limit on each value, and on all new values together. */
   readonly valueBytesMax: number
-  /** With `mustNotGrow`: the one key that may grow, by what the other writes free and `extraBytes` more. */
+  /** In a full bucket: the one key that may be new. It may take what the other writes free and `extraBytes` more. */
   readonly exempt?: { readonly key: string; readonly extraBytes: number } | undefined
 }
 

@@ -9,6 +9,7 @@
 // `propose` starts from the newest register that a quorum holds, and applies the commands in order to a working copy of
 // its value, lock and window. The results count only once the proposal, or one built on it, is chosen.
 
+import { growsTooMuch } from '../../../core/quota.ts'
 import { invariant } from '../../../errors.ts'
 import { isSmallerCollection } from '../../key-commands/model/collections.ts'
 import { NO_META } from '../../../core/causality/version.ts'
@@ -47,8 +48,9 @@ export interface Command {
   readonly ageMs: number
   /** Makes it a command on the key's lock. Its one step reads the key afterwards. */
   readonly locking?: Locking | undefined
-  /** See `KeyOptions`. */
-  readonly mustNotGrow?: boolean | undefined
+  /** Whether the bucket has reached its quota. The key may then gain `growthBytesMax`, or nothing without that. */
+  readonly isBucketFull?: boolean | undefined
+  readonly growthBytesMax?: number | undefined
   /**
    * Set by the receiver of a batch. The command does not wait for a lock, which would delay the replies of the others.
    */
@@ -75,7 +77,7 @@ export function asRetry<Aged extends Command>(command: Aged, waitedMs: number): 
 
 /**
  * `mismatch`: the token was used for a different command. `too-old`: an earlier attempt may have been forgotten.
- * `locked`: a transaction holds the key, so the command has not run. `bucket-full`: it would have enlarged the key.
+ * `locked`: a transaction holds the key, so the command has not run. `bucket-full`: the key would have grown too much.
  */
 export type CommandResult = readonly StepResult[] | 'mismatch' | 'too-old' | 'locked' | 'bucket-full'
 
@@ -128,11 +130,12 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     return applied.result
   }
 
-  const applySteps = ({ steps, mustNotGrow }: Command, step: Step): [StepResult, ...StepResult[]] | 'bucket-full' => {
+  const applySteps = (command: Command, step: Step): [StepResult, ...StepResult[]] | 'bucket-full' => {
+    const { steps } = command
     const before = cell
     const results: [StepResult, ...StepResult[]] = [apply(step)]
     for (let at = 1; at < steps.length; at++) results.push(afterGuard(steps, results[0]) ?? apply(steps[at] as Step))
-    if (!mustNotGrow || growthOf(before.value, cell.value) <= 0) return results
+    if (!exceedsQuota(command, before, cell)) return results
     cell = before
     return 'bucket-full'
   }
@@ -240,6 +243,11 @@ export function adoptedOf(base: Register | null, run: number, ballots: readonly 
   if (own !== undefined) return ballots.includes(own.ballot) ? own.ballot : null
   const [oldest] = base.writers
   return oldest !== undefined && base.writers.length >= WRITERS_MAX && oldest.ballot > first ? 'unknown' : null
+}
+
+/** Whether the command's bucket is too full for this change of its key. */
+export function exceedsQuota({ isBucketFull, growthBytesMax = 0 }: Command, before: Cell, after: Cell): boolean {
+  return isBucketFull === true && growsTooMuch(growthOf(before.value, after.value), growthBytesMax)
 }
 
 /** Whether a replica that is out of space may refuse a proposal because of this command. */

@@ -6,6 +6,7 @@
 // (atomic/model/command-fields.ts), so the lists are append-only. An operation's name is also hashed into the fingerprint
 // of an idempotent command.
 
+import type { Growth } from '../../../core/quota.ts'
 import { contentBytesOf } from '../../../core/causality/expiry.ts'
 import { type Content, NO_META } from '../../../core/causality/version.ts'
 import { hasRoomForCombined } from '../../../core/combined-writes.ts'
@@ -254,12 +255,12 @@ export function isReading({ op }: { readonly op: Op | 'check' }): boolean {
   return op === 'get' || op === 'check'
 }
 
-/** The bytes that a change adds to a bucket. A new key adds `keyBytes` too, but an integer may gain digits for free. */
-export function growthOf(before: Value | null, after: Value | null, keyBytes: number = 1): number {
+/** What a change does to a key. One that comes or goes counts `keyBytes` too, but an integer may gain digits for free. */
+export function growthOf(before: Value | null, after: Value | null, keyBytes: number = 0): Growth {
   const areIntegers = [before, after].every((value) => value !== null && integerOf(value.content.bytes) !== null)
   const sizeOf = (value: Value | null): number =>
     value === null ? 0 : keyBytes + contentBytesOf(value) - (areIntegers ? value.content.bytes.length : 0)
-  return sizeOf(after) - sizeOf(before)
+  return { isNewKey: before === null && after !== null, bytes: sizeOf(after) - sizeOf(before) }
 }
 
 function sumOf(op: Op, content: Content): bigint | null {

@@ -1,5 +1,6 @@
-// Enforces `quotaBytes`. A write to a full bucket gets the option `mustNotGrow`, and its engine, which has the old value,
-// refuses it before anything is stored. A refusal at the replicas would leave writes on a minority, and would stop repair.
+// Enforces `quotaBytes` (`core/quota.ts`). A write to a full bucket gets the option `growthBytesMax`, and its engine, which
+// has the old value, refuses it before anything is stored. A refusal at the replicas would leave writes on a minority, and
+// would stop repair.
 //
 // Only writes make a node measure a bucket (`status/bucket-size.ts`), so an idle one costs nothing. Between two
 // measurements, a node admits only its share of the room that was left, and further writes wait for the next. It counts
@@ -9,6 +10,7 @@ import { storedNameOf } from '../../../core/bucket-generation.ts'
 import { contentBytesOf } from '../../../core/causality/expiry.ts'
 import type { Content } from '../../../core/causality/version.ts'
 import type { ClusterView } from '../../../core/membership/cluster-view.ts'
+import { ceilingOf, SMALL_GROWTH_BYTES } from '../../../core/quota.ts'
 import type { BucketRegistry } from '../../../dynamo/cluster/buckets/bucket-registry.ts'
 import { type AnyCall, type Call, singlesOf, withOptions } from '../../../dynamo/coordinator/calls.ts'
 import type { KeyOptions } from '../../../dynamo/coordinator/operations.ts'
@@ -29,9 +31,6 @@ const WAIT_MS_MAX = 250
 const LANDING_MS = 10
 /** The room ends at this multiple of the quota, so that a bucket just below it is not measured for every overwrite. */
 const ROOM_FACTOR = 1.1
-/** What the session store writes at a logout (`clients/adapters/session-bucket.ts`). */
-const LOGOUT_MARKER = /^\{"destroyed":true,"ttlMs":[\d.]+\}$/
-const LOGOUT_MARKER_BYTES_MAX = 64
 const RECORD_BYTES_MAX = 64 << 10
 
 /** What this node knows of the size of a bucket that is being written. */
@@ -82,7 +81,7 @@ export class QuotaCheck {
     const meter = this.#meters.getOrInsert(stored, { bytes: 0, measuredAt: -Infinity, admittedBytes: 0, next: null })
     const admitted: Call[] = []
     for (const call of calls) {
-      const bytes = (call.options as KeyOptions).exceedsQuota ? 0 : addedBytesOf(call)
+      const bytes = (call.options as KeyOptions).exceedsQuota === 'any' ? 0 : addedBytesOf(call)
       // The items of a large call are judged one by one.
       const isSmall = call.items === undefined || bytes < quotaBytes * (ROOM_FACTOR - 1)
       if (bytes === 0 || (isSmall && this.#judge(stored, meter, quotaBytes) === 'room')) {
@@ -140,26 +139,24 @@ export class QuotaCheck {
     }
     const isFull = meter.bytes >= quotaBytes
     if (!isFull) meter.admittedBytes += addedBytesOf(call)
-    const limits = isFull ? limitsOf(call as AnyCall, meter.bytes, quotaBytes) : {}
+    const limits = isFull ? limitsOf(call as AnyCall, meter.bytes >= ceilingOf(quotaBytes)) : {}
     this.#next.run([withOptions(call, { ...limits, timeoutMs: Math.max(1, Math.floor(timeoutMs - waitedMs())) })])
   }
 }
 
-/**
- * The options with which a write runs in a full bucket. A logout's marker and the client's record of a transaction may be
- * new keys, but only up to a ceiling, or a tenant could store any amount in these forms.
- */
-function limitsOf(call: AnyCall, bucketBytes: number, quotaBytes: number): Partial<TransactOptions> {
-  const isBelowCeiling = bucketBytes < 2 * quotaBytes + 2 ** 20
-  if (isBelowCeiling && isLogout(call)) return {}
+/** The options with which a write runs in a full bucket. */
+function limitsOf(call: AnyCall, isAtCeiling: boolean): Partial<TransactOptions> {
+  if (!isAtCeiling && isSmallExcess(call)) return {}
+  const growthBytesMax = isAtCeiling ? 0 : SMALL_GROWTH_BYTES
   const record = call.method === 'transact' && call.options.ops.find(({ op, key }) => op === 'put' && isRecordKey(key))
-  if (!record) return { mustNotGrow: true }
-  return { mustNotGrow: true, exempt: { key: record.key, extraBytes: isBelowCeiling ? RECORD_BYTES_MAX : 0 } }
+  if (!record) return { growthBytesMax }
+  return { growthBytesMax, exempt: { key: record.key, extraBytes: isAtCeiling ? 0 : RECORD_BYTES_MAX } }
 }
 
-function isLogout({ method, options }: AnyCall): boolean {
-  if (method !== 'put' || contentBytesOf(options) > LOGOUT_MARKER_BYTES_MAX) return false
-  return LOGOUT_MARKER.test(String.fromCharCode(...options.content.bytes))
+/** Whether the write may exceed the quota with its value, which is small. Only its engine knows that of a set or map. */
+function isSmallExcess({ method, options }: AnyCall): boolean {
+  if (method === 'increment') return options.exceedsQuota === 'small'
+  return method === 'put' && options.exceedsQuota === 'small' && contentBytesOf(options) <= SMALL_GROWTH_BYTES
 }
 
 /** Roughly what the call adds if it replaces nothing. It is 0 only if the call cannot enlarge a key. */
