@@ -173,7 +173,11 @@ export const KEY_OPTIONS = {
   sibling: { parameter: 'sibling', operations: ['get'] },
   resolve: { header: 'quorate-resolve', parameter: 'resolve', field: 'resolve', operations: ['get', 'watch', 'batch'] },
   relaxesLimits: { parameter: 'relaxLimits', operations: ['put', 'touch', 'increment', 'update', 'batch'] },
-  exceedsQuota: { header: 'quorate-exceed-quota', operations: ['put', 'increment', 'update', 'batch', 'transaction'] },
+  exceedsQuota: {
+    header: 'quorate-exceed-quota',
+    operations: ['put', 'increment', 'update', 'batch', 'transaction'],
+    isSent: true,
+  },
   mirrorEpoch: { header: 'quorate-mirror', operations: ['put', 'delete', 'batch'] },
   ifModifiedSince: { header: 'if-modified-since', operations: ['get'] },
   ifUnmodifiedSince: { header: 'if-unmodified-since', operations: ['get'] },

@@ -13,6 +13,7 @@
 
 import { isConflict, QuorateError, TimeoutError, UnavailableError } from '../client/errors/errors.ts'
 import type { Bucket, CallOptions, Codec, Level, SetOptions, WriteResult } from '../client/index.ts'
+import { EXCEEDS_QUOTA } from '../client/session/advice.ts'
 import { clock } from '../client/time.ts'
 import { BucketConnection, type ConnectionOptions, ttlOf } from './bucket-connection.ts'
 import { PendingWrites } from './pending-writes.ts'
@@ -237,7 +238,8 @@ export class SessionBucket {
       const stored = result.siblings > 1 ? await this.#merge(id, [record]) : record
       return { stored, context: result.context }
     } catch (error) {
-      if (!isConflict(error, 'too-many-siblings')) throw error
+      // A full bucket refuses a sibling, but takes the merge that replaces the others. This save may be a logout.
+      if (!isConflict(error, 'too-many-siblings') && !(isFull(error) && context !== null)) throw error
       return { stored: await this.#merge(id, [record]), context }
     }
   }
@@ -255,16 +257,20 @@ export class SessionBucket {
    * writes a fresh marker instead and returns null.
    */
   async #merge(id: string, records: readonly SessionRecord[]): Promise<SessionRecord | null> {
+    let refused = null as { readonly error: unknown; readonly etag: string | null } | null
     for (let attempt = 1; ; attempt++) {
       await this.#regenerations.of(id)
       const state = await this.#read(id)
+      // No other save came between the read and the write, so the merge itself is too large for the full bucket.
+      if (refused?.etag === state.etag) throw refused.error
       const record = mergeRecords(state.record === null ? records : [state.record, ...records])
       try {
         if (state.markerTtlMs === null) await this.#writeRecord(id, record, state.context)
         else await this.#writeMarker(id, { ...state, record })
         return state.markerTtlMs === null ? record : null
       } catch (error) {
-        if (!isConflict(error, 'too-many-siblings') || attempt === MERGE_ATTEMPTS_MAX) throw error
+        refused = isFull(error) ? { error, etag: state.etag } : null
+        if (!(refused || isConflict(error, 'too-many-siblings')) || attempt === MERGE_ATTEMPTS_MAX) throw error
       }
     }
   }
@@ -283,9 +289,8 @@ export class SessionBucket {
     const sessionMs = record === null ? this.#defaultTtlMs : lifetimeMs(record, Date.now(), this.#defaultTtlMs)
     const ttlMs = Math.max(markerTtlMs ?? 0, sessionMs + MARKER_EXTRA_MS)
     // A marker wins over everything, so it may replace values that were never read.
-    await this.#connection.write((bucket) =>
-      bucket.set(sessionKey(id), { destroyed: true, ttlMs }, { ttl: ttlOf(ttlMs) }),
-    )
+    const options = { ttl: ttlOf(ttlMs), [EXCEEDS_QUOTA]: true }
+    await this.#connection.write((bucket) => bucket.set(sessionKey(id), { destroyed: true, ttlMs }, options))
   }
 }
 
@@ -305,6 +310,10 @@ function majorityOf({ settings, isStrict, timeoutMs }: BucketConnection<StoredVa
   const isOptional = !isStrict || r !== undefined || w !== undefined
   const timeout = isOptional ? Math.min(timeoutMs, MAJORITY_WAIT_MS) : undefined
   return { options: { r, w, sloppy: false, timeout }, isOptional }
+}
+
+function isFull(error: unknown): boolean {
+  return error instanceof QuorateError && error.code === 'bucket-full'
 }
 
 function contended(): Error {

@@ -58,6 +58,8 @@ export interface Operation {
   readonly by?: string
   /** The number of calls that this write combines. Only a batch can carry this field. */
   readonly combines?: number | undefined
+  /** Lets a small value be a new key in a bucket that has reached its quota. Only a single request can carry this field. */
+  readonly exceedsQuota?: true | undefined
   readonly ifMatch?: string | undefined
   readonly ifNoneMatch?: '*' | undefined
   /** Makes a get a lease read. For a renewal, the new duration. */

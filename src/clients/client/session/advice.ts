@@ -83,6 +83,9 @@ export function withoutLowerQuorum(message: string): string {
 /** Marks the options of a bucket handle that an adapter uses. An adapter's user cannot pass options to its calls. */
 export const OF_ADAPTER: unique symbol = Symbol.for('quorate.ofAdapter')
 
+/** Marks the options of a `set` by which an adapter writes a marker, which a full bucket must take too. */
+export const EXCEEDS_QUOTA: unique symbol = Symbol.for('quorate.exceedsQuota')
+
 export function inAdapterTerms(failure: Failure): string {
   return withoutLowerQuorum(inClientTerms(failure))
 }
