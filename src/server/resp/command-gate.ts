@@ -1,11 +1,14 @@
 // Holds a connection's next command back until its token's rate and admission control let it start. The connection is
-// delayed instead of getting an error, which many Redis libraries would hide.
+// delayed instead of getting an error, which many Redis libraries would hide. The pages of a scan wait for the rate
+// in `commands/scans.ts`.
 
 import type { AccessControl } from '../service/access-control.ts'
 import type { Admission } from '../service/admission.ts'
-import type { QueuedReader } from '../service/read-queue.ts'
 import type { Pass } from '../service/allowance.ts'
-import type { Target } from './key-operation.ts'
+import type { QueuedReader } from '../service/read-queue.ts'
+import type { RatedCall } from '../service/token-rate.ts'
+import type { Plain } from './plain-commands.ts'
+import type { RespSession } from './resp-session.ts'
 
 /** For admission control, reading and answering one series of commands costs about as much as this many operations. */
 const RUN_WEIGHT = 2
@@ -13,6 +16,7 @@ const RUN_WEIGHT = 2
 export interface GateDeps {
   readonly access: AccessControl
   readonly admission: Admission
+  readonly session: Pick<RespSession, 'client' | 'requestKeys' | 'requestBytes'>
   /** Starts the commands that may start now. */
   readonly advance: () => void
   /** Asks for a call of `advance`. */
@@ -24,7 +28,7 @@ export class CommandGate implements QueuedReader {
   readonly #deps: GateDeps
   #awaitsRate = false
   /** Set once the rate lets the waiting command start. */
-  #refund: Pass['end'] | null = null
+  #pass: Pass | null = null
   /** The state in admission control. `running` means that the commands already read may start, as one *run*. */
   #admissionState: 'none' | 'paused' | 'running' = 'none'
   /** The number of operations started in the connection's last run, as an estimate for the next. */
@@ -32,6 +36,11 @@ export class CommandGate implements QueuedReader {
 
   constructor(deps: GateDeps) {
     this.#deps = deps
+  }
+
+  get hasRate(): boolean {
+    const { access, session } = this.#deps
+    return access.rateOf(session.client.target.principal) !== undefined
   }
 
   /** Whether a command is queued at its token's rate. Its timeout has not begun then. */
@@ -49,9 +58,12 @@ export class CommandGate implements QueuedReader {
     return this.waited === 'too-long' && this.#deps.admission.refusesAll(true)
   }
 
-  /** Whether the next command may start now. If not, the gate is closed. */
-  admits(target: Target): boolean {
-    if (this.#isBeyondRate(target)) return false
+  /**
+   * Whether the next command may start now. If not, the gate is closed. Without `plain`, that command is the one that the
+   * session has accepted last.
+   */
+  admits(plain: Plain | null): boolean {
+    if (this.#isBeyondRate(plain)) return false
     if (this.#admissionState === 'none') {
       this.#admissionState = this.#deps.admission.pauses(this, RUN_WEIGHT + this.#runOperations) ? 'paused' : 'running'
       this.#runOperations = 0
@@ -59,12 +71,12 @@ export class CommandGate implements QueuedReader {
     return this.#admissionState === 'running'
   }
 
-  /** Records that the admitted command starts. Returns its deposit, which is due back when it ends. */
-  pass(operations: number): Pass['end'] | null {
-    const refund = this.#refund
-    this.#refund = null
+  /** Records that the admitted command starts. Returns its pass, if its token has a rate. */
+  enter(operations: number): Pass | null {
+    const pass = this.#pass
+    this.#pass = null
     this.#runOperations += operations
-    return refund
+    return pass
   }
 
   /** Records that no more commands can start for now, so the next one has to ask admission control again. */
@@ -78,16 +90,23 @@ export class CommandGate implements QueuedReader {
     this.waited = null
   }
 
-  #isBeyondRate({ principal, caller }: Target): boolean {
-    const rate = this.#deps.access.rateOf(principal)
-    if (rate === undefined || (this.#refund ??= rate.tryEnter({ kind: 'keys' })?.end ?? null) !== null) return false
+  #isBeyondRate(plain: Plain | null): boolean {
+    const { access, session, schedule } = this.#deps
+    const { principal, caller } = session.client.target
+    const rate = access.rateOf(principal)
+    if (rate === undefined || this.#pass !== null) return false
+    const call: RatedCall = plain
+      ? { kind: 'keys', keys: 1, bytes: plain.key.length + (plain.content?.bytes.length ?? 0) }
+      : { kind: 'keys', keys: Math.max(1, session.requestKeys), bytes: session.requestBytes }
+    this.#pass = rate.tryEnter(call)
+    if (this.#pass !== null) return false
     this.#awaitsRate = true
     void rate
-      .waitToEnter({ kind: 'keys' }, () => caller.presence !== 'gone')
-      .then(({ end: refund }) => {
+      .waitToEnter(call, () => caller.presence !== 'gone')
+      .then((pass) => {
         this.#awaitsRate = false
-        this.#refund = refund
-        return this.#deps.schedule()
+        this.#pass = pass
+        return schedule()
       })
     return true
   }

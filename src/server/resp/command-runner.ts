@@ -32,7 +32,7 @@ export interface RunnerDeps {
   readonly hooks: CommandHooks
   readonly caller: Pick<Caller, 'presence'>
   readonly session: RespSession
-  readonly gate: Pick<CommandGate, 'pass' | 'refuses'>
+  readonly gate: Pick<CommandGate, 'enter' | 'refuses'>
   readonly replies: ReplyQueue
   /** The time, which the connection reads once for each group of commands that start together or end together. */
   readonly time: { readonly now: number }
@@ -54,7 +54,6 @@ export class CommandRunner {
   readonly #pipeline: Pipeline
   readonly #costlyWork: CostlyWork<Slot>
   #running = 0
-  /** Whether the running command has the connection to itself. */
   #isExclusive = false
   /** The words of the running commands. */
   #wordCount = 0
@@ -81,6 +80,11 @@ export class CommandRunner {
   /** Whether another command may start beside the running ones. */
   get hasRoom(): boolean {
     return !this.#isExclusive && (runningCommands < RUNNING_COMMANDS_MAX || this.#running === 0)
+  }
+
+  /** Whether the running command has the connection to itself. */
+  get isExclusive(): boolean {
+    return this.#isExclusive
   }
 
   get heldWords(): number {
@@ -146,8 +150,7 @@ export class CommandRunner {
   /** Null if the command is refused. */
   #begin(command: string, operations: number, commandBytes: number, reservedBytes: number): Slot | null {
     const { gate, replies, time } = this.#deps
-    const slot = replies.add(command, time.now, operations, commandBytes, reservedBytes)
-    slot.refund = gate.pass(operations)
+    const slot = replies.add(command, time.now, operations, commandBytes, reservedBytes, gate.enter(operations))
     this.#running++
     runningCommands++
     if (!gate.refuses) return slot
@@ -204,9 +207,9 @@ export class CommandRunner {
   #end(slot: Slot, reply: Reply): void {
     const { shared, hooks, caller, replies, time, schedule } = this.#deps
     schedule()
-    const ms = time.now - slot.startedAt
+    const ms = Math.max(0, time.now - slot.startedAt - slot.rateWaitMs)
     hooks.onServed?.(isFailure(reply), ms)
-    slot.refund?.()
+    slot.pass?.end()
     this.#running--
     runningCommands--
     if (slot.isPipelined) this.#pipeline.noteEnded()

@@ -68,6 +68,8 @@ export const WINDOW_OPERATIONS = 256
  * the largest value on this node. The limit is high because some clients write a whole pipeline before they read.
  */
 export const WINDOW_BYTES: number = 32 * MIB
+/** The input that a connection of a token with a rate may read while a scan, or another exclusive command, runs. */
+export const READ_AHEAD_BYTES: number = 128 * KIB
 /** While this many commands of all connections are running, each connection runs only one at a time. */
 export const RUNNING_COMMANDS_MAX: number = 32 * KIB
 /** The keys that the pages of all listings in progress may have together. Further listings wait. */

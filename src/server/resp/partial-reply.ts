@@ -32,13 +32,20 @@ let unfinishedBytes = 0
 
 export class PartialReply {
   readonly #env: JobEnv
+  /** Whether the reply counts towards `unfinishedBytes`. */
+  readonly #isInTotal: boolean
   #weight = 0
   /** Other memory that the command holds until it ends. */
   #otherBytes = 0
   #isStopped = false
 
-  constructor(env: JobEnv) {
+  /**
+   * With `mayScan`, the command may wait for its token's rate. Its reply then counts only towards its connection's memory,
+   * because it would keep other tokens' replies from growing for all that time.
+   */
+  constructor(env: JobEnv, mayScan = false) {
     this.#env = env
+    this.#isInTotal = !mayScan || env.shared.service.access.rateOf(env.target.principal) === undefined
   }
 
   /**
@@ -90,7 +97,7 @@ export class PartialReply {
   }
 
   #count(weight: number, otherBytes: number): void {
-    unfinishedBytes += weight + otherBytes - this.#weight - this.#otherBytes
+    if (this.#isInTotal) unfinishedBytes += weight + otherBytes - this.#weight - this.#otherBytes
     this.#weight = weight
     this.#otherBytes = otherBytes
     if (weight + otherBytes > SMALL_BYTES_MAX) this.#env.holdAtLeast(weight + otherBytes)

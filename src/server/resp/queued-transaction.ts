@@ -230,7 +230,8 @@ export class QueuedTransaction {
 
   #asPlainBatch(): Job {
     const parts = this.#queued.map((queued) => this.#partOf(queued, 'plain-batch'))
-    return exclusiveJob((env) => runBatch(parts, env))
+    const mayScan = this.#queued.some(({ command }) => command.kind === 'scan')
+    return exclusiveJob((env) => runBatch(parts, env, mayScan))
   }
 
   #onSeveralKeys(watch: Watch | null, areKeysKnown: boolean, onlyOverwrites = false): Job | { readonly reply: Reply } {
@@ -424,8 +425,8 @@ type Part = CommandPlan | JobBody
  * few keys run concurrently, and the key queues keep their order on each key. Once the reply is too large, no script or
  * scan starts, because its reply could not be dropped afterwards.
  */
-async function runBatch(parts: readonly Part[], env: JobEnv): Promise<Reply> {
-  using partial = new PartialReply(env)
+async function runBatch(parts: readonly Part[], env: JobEnv, mayScan: boolean): Promise<Reply> {
+  using partial = new PartialReply(env, mayScan)
   const size = groupSizeOf(env.shared)
   const replies: Reply[] = []
   let group: CommandPlan[] = []

@@ -5,6 +5,7 @@ import type { Writable } from 'node:stream'
 import type { Pass } from '../service/allowance.ts'
 import type { EndedCommand } from './audit.ts'
 import type { ClientState } from './commands/command.ts'
+import { withPass } from './key-operation.ts'
 import { WINDOW_BYTES, WINDOW_OPERATIONS } from './limits.ts'
 import { encodeReply, type Protocol, type Reply } from './reply.ts'
 import { sizeOf, writeReplies } from './reply-writer.ts'
@@ -23,7 +24,8 @@ export interface Slot extends EndedCommand {
   wordCount: number
   requestBytes: number
   isPipelined: boolean
-  refund: Pass['end'] | null
+  /** Null unless the token has a rate. */
+  readonly pass: Pass | null
 }
 
 /** What a write that waits in a socket costs beyond its bytes. */
@@ -75,11 +77,19 @@ export class ReplyQueue {
     return this.#unsentBytes < WINDOW_BYTES || (slot === this.#slots[0] && this.#output.writableLength === 0)
   }
 
-  add(command: string, startedAt: number, operations: number, bytes: number, reservedBytes: number): Slot {
+  add(
+    command: string,
+    startedAt: number,
+    operations: number,
+    bytes: number,
+    reservedBytes: number,
+    pass: Pass | null = null,
+  ): Slot {
     const { protocol, target } = this.#client
     const slot = {
       command,
-      target,
+      // Small commands keep the connection's target, because only commands with the same target share a call.
+      target: pass?.isLarge ? withPass(target, pass) : target,
       operations,
       protocol,
       startedAt,
@@ -88,9 +98,10 @@ export class ReplyQueue {
       wordCount: 0,
       requestBytes: 0,
       isPipelined: false,
-      refund: null,
+      pass,
       deleted: undefined,
       waitsOnPurpose: false,
+      rateWaitMs: 0,
       reply: null,
       isValue: false,
     }

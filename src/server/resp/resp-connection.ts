@@ -2,7 +2,8 @@
 // `CommandGate` admits them, a `CommandRunner` runs them, and a `ReplyQueue` writes their replies in order.
 //
 // Invariants: every command that was started is answered, unless the connection breaks. The socket is read only while
-// the parser has no input left, so a client that sends too fast, or does not read, is held back by TCP flow control.
+// the parser has no input left, or less than `READ_AHEAD_BYTES` behind a scan. So a client that sends too fast, or does
+// not read, is held back by TCP flow control.
 
 import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
@@ -14,7 +15,7 @@ import { CommandGate } from './command-gate.ts'
 import { CommandReader } from './command-reader.ts'
 import { type CommandHooks, CommandRunner } from './command-runner.ts'
 import type { ClientState, Shared } from './commands/command.ts'
-import { WORD_HEAP_BYTES } from './limits.ts'
+import { READ_AHEAD_BYTES, WORD_HEAP_BYTES } from './limits.ts'
 import { ForeignProtocol, Parser, ProtocolError } from './parser.ts'
 import type { Plain } from './plain-commands.ts'
 import { type Reply, ReplyError } from './reply.ts'
@@ -74,7 +75,13 @@ export class RespConnection implements Caller {
     const schedule = (): void => this.#schedule()
     const parser = new Parser(valueBytesMax)
     const session = new RespSession(id, this, { socket, openedAt: performance.now() }, shared, () => this.#isAlone())
-    const gate = new CommandGate({ access: shared.service.access, admission: hooks.admission, advance, schedule })
+    const gate = new CommandGate({
+      access: shared.service.access,
+      admission: hooks.admission,
+      session,
+      advance,
+      schedule,
+    })
     const replies = new ReplyQueue(this.#output, session.client, () => this.#onWritten())
     this.#session = session
     this.#reader = new CommandReader(parser, session, advance)
@@ -123,6 +130,11 @@ export class RespConnection implements Caller {
   /** See `Target.caller`. */
   get timeLeftMs(): number | undefined {
     return this.#runner.timeLeftMs
+  }
+
+  /** See `Target.caller`. */
+  get isEnding(): boolean {
+    return this.#state !== 'open'
   }
 
   /** Answers the commands that have been read, and then closes. Later ones are not run. */
@@ -181,12 +193,17 @@ export class RespConnection implements Caller {
     } while (this.#replies.write())
     this.#gate.endRun()
     const hasInput = this.#state !== 'closing' && this.#reader.hasInput
-    if (hasInput) socket.pause()
+    if (hasInput && !this.#readsAhead()) socket.pause()
     else socket.resume()
     if (this.#state !== 'open' && !hasInput && this.#replies.length === 0)
       this.#output.end(() => setTimeout(() => socket.destroy(), LINGER_MS).unref())
     this.#report()
     runner.resumeCostlyWork()
+  }
+
+  /** A scan at a token's rate can take hours, and a paused socket would not show that the client has left meanwhile. */
+  #readsAhead(): boolean {
+    return this.#runner.isExclusive && this.#gate.hasRate && this.#reader.heldBytes < READ_AHEAD_BYTES
   }
 
   #startCommands(): void {
@@ -202,7 +219,7 @@ export class RespConnection implements Caller {
         continue
       }
       const awaitsEarlier = 'job' in action && action.job.isExclusive && !runner.isIdle
-      if (awaitsEarlier || !this.#gate.admits(session.client.target)) return this.#reader.putBack(action)
+      if (awaitsEarlier || !this.#gate.admits('job' in action ? null : action)) return this.#reader.putBack(action)
       if ('job' in action) runner.run(action)
       else runner.runPlain(action)
     }

@@ -7,7 +7,7 @@ import type { Caller } from '../service/requests.ts'
 import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/arguments.ts'
 import type { ClientState, LocalCommand, Shared } from './commands/command.ts'
 import { jointWorkOf } from './commands/joint.ts'
-import { heapWordsOf, REPORTS } from './commands/plans.ts'
+import { countKeys, heapWordsOf, REPORTS } from './commands/plans.ts'
 import { scriptJob } from './commands/scripts.ts'
 import { hasArity } from './commands/server.ts'
 import { UNSUPPORTED } from './commands/table.ts'
@@ -36,6 +36,8 @@ export class RespSession {
   command = ''
   /** The size of its words. In a transaction, it includes all commands since MULTI. */
   requestBytes = 0
+  /** The number of keys that it names. In a transaction, it includes all commands since MULTI. */
+  requestKeys = 0
   readonly #shared: Shared
   readonly #lockWaits: LockWaits
   #transaction: QueuedTransaction | null = null
@@ -85,6 +87,7 @@ export class RespSession {
   /** `name` is `nameOf(parsed)`. */
   accept(parsed: Parsed, name: string): Action {
     this.command = name
+    if (this.#transaction === null) this.requestBytes = this.requestKeys = 0
     if (parsed.type === 'too-large') {
       const { outline, detail } = parsed
       const refusal = new ValueTooLarge(`ERR ${detail}`)
@@ -92,7 +95,7 @@ export class RespSession {
     }
     const { words, bytes } = parsed
     const wordBytes = bytes - words.length * ARGUMENT_OVERHEAD_BYTES
-    this.requestBytes = wordBytes + (this.#transaction === null ? 0 : this.requestBytes)
+    this.requestBytes += wordBytes
     const command = this.#shared.commands.get(name)
     if (command === undefined)
       return UNSUPPORTED.has(name)
@@ -108,6 +111,7 @@ export class RespSession {
       })
       return this.#refuse(NO_AUTH, name)
     }
+    this.requestKeys += countKeys(command, words)
     const wordCount = heapWordsOf(command, words, bytes)
     try {
       if (command.kind === 'control') return this.#control(name, words, wordCount)

@@ -13,6 +13,9 @@ import { Allowance, type Pass } from './allowance.ts'
 
 export const RATE_MAX = 1_000_000_000
 export const BYTES_PER_UNIT = 4096
+/** A token with a rate lists this many keys at a time, with a pause between, because other tenants wait behind each step. */
+export const RATED_SLICE_KEYS = 64
+export const RATED_SLICE_PAUSE_MS = 2
 /** The most keys in a rated token's page that cannot be built in slices, because other tenants wait meanwhile. */
 export const RATED_PAGE_KEYS_MAX = 256
 /** The longest that a call should wait, to start and to be refused together, unless it can wait without a limit. */

@@ -11,7 +11,7 @@ import { bytesOf } from '../../service/costs.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { LIST_LIMIT_MAX, OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
 import type { GetResult, ItemState, ListRequest, ListResult, PageResult } from '../../service/requests.ts'
-import { RATED_PAGE_KEYS_MAX } from '../../service/token-rate.ts'
+import { RATED_PAGE_KEYS_MAX, RATED_SLICE_KEYS, RATED_SLICE_PAUSE_MS } from '../../service/token-rate.ts'
 import { type Encoded, encodedJson, endingInList } from '../batch/formats.ts'
 import { callForItems } from '../batch/item-call.ts'
 import type { BatchScheduler, Ends } from '../batch/scheduler.ts'
@@ -48,9 +48,6 @@ interface ListedKey {
  * few large values.
  */
 const WINDOW_INITIAL = 4
-/** A token with a rate gets its page built this many keys at a time, because other tenants wait behind each step. */
-const SLICE_KEYS = 64
-const SLICE_PAUSE_MS = 2
 
 /** Lists a page, in slices if its token has a rate. A slice that fails ends the page, and the next page meets the failure. */
 export async function listPage(service: KvService, request: ListRequest): Promise<ListResult> {
@@ -59,15 +56,15 @@ export async function listPage(service: KvService, request: ListRequest): Promis
     return service.call('list', request)
   if (lines || snapshot) return service.call('list', { ...request, limit: Math.min(limit, RATED_PAGE_KEYS_MAX) })
   const endsAt = performance.now() + timeoutMs / 2
-  let page = await service.call('list', { ...request, limit: Math.min(limit, SLICE_KEYS) })
+  let page = await service.call('list', { ...request, limit: Math.min(limit, RATED_SLICE_KEYS) })
   while (page.type === 'page' && page.cursor !== null && page.keys.length < limit && performance.now() < endsAt) {
     const { keys, cursor, cursorAfter, agreed = [], partial }: PageResult = page
     if (bytesOf(agreed.flatMap((one) => (one?.type === 'found' ? one.versions : []))) >= PAGE_BYTES_MAX) break
-    await delay(SLICE_PAUSE_MS)
+    await delay(RATED_SLICE_PAUSE_MS)
     const next: ListResult = await service.call('list', {
       ...request,
       cursor,
-      limit: Math.min(limit - keys.length, SLICE_KEYS),
+      limit: Math.min(limit - keys.length, RATED_SLICE_KEYS),
     })
     if (next.type !== 'page') break
     page = {
@@ -181,7 +178,7 @@ async function readAll(
   const chains: ListedKey[][] = []
   const hasRate = principal.pass !== undefined
   for (const [index, key] of keys.entries()) {
-    if (hasRate && index > 0 && index % SLICE_KEYS === 0) await delay(SLICE_PAUSE_MS)
+    if (hasRate && index > 0 && index % RATED_SLICE_KEYS === 0) await delay(RATED_SLICE_PAUSE_MS)
     const outcome = agreed?.[index]
     if (!outcome) chains.push([{ key, index }])
     else if (!isCut) add(key, index, outcome)

@@ -45,11 +45,11 @@ async function flush(words: Words, env: JobEnv, buckets: readonly string[]): Pro
   try {
     for (const bucket of used) {
       const there = { ...env, target: { ...target, bucket } }
-      const deleteAll = async (page: readonly string[]): Promise<void> => {
+      const deleteAll = async (page: readonly string[], pageEnv: JobEnv): Promise<void> => {
         for (const batch of batches.of(page)) {
           const deletes = batch.map((key) => ({ key, steps: [DELETE] }))
           // A flush has the connection to itself, so a batch may take the whole window.
-          const results = await runOperations(deletes, there, undefined, WINDOW_OPERATIONS)
+          const results = await runOperations(deletes, pageEnv, undefined, WINDOW_OPERATIONS)
           const keys = results.filter(({ existed }) => existed).length
           // The line of the flush reports these keys.
           const deleter = { tokenName: target.principal.name, bucket, client: target.caller.address }

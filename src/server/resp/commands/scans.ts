@@ -3,18 +3,23 @@
 //
 // Binary keys are stored under other names (`binary-keys.ts`), so a pattern that starts with text needs a second
 // listing for them. The cursors of the second listing start at `LIST_OFFSETS`.
+//
+// For a token with a rate, each page is a short call of its own, which waits for that rate before it takes anything.
 
+import { setTimeout as delay } from 'node:timers/promises'
 import { COLLECTION_TYPES } from '../../../extensions/key-commands/model/collections.ts'
+import type { Pass } from '../../service/allowance.ts'
 import { checkPrefix } from '../../service/checks.ts'
 import { FIRST_PAGE, nextPage, type PagePosition } from '../../service/key-pages.ts'
 import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'
 import type { ListRequest, PageResult } from '../../service/requests.ts'
+import { RATED_SLICE_KEYS, RATED_SLICE_PAUSE_MS, type TokenRate } from '../../service/token-rate.ts'
 import { keyOfName, prefixesOfNames } from '../../../support/binary-keys.ts'
 import { holdsOtherKeys } from '../databases.ts'
 import { runOperations } from '../execution.ts'
 import { errorOf, REPLY_TOO_LARGE, tryAgain } from '../failures.ts'
 import { binaryOf, Glob } from '../glob.ts'
-import { DONE } from '../key-operation.ts'
+import { DONE, withPass } from '../key-operation.ts'
 import { ARGUMENT_OVERHEAD_BYTES, LISTED_KEYS_MAX } from '../limits.ts'
 import { Semaphore } from '../../../support/semaphore.ts'
 import type { Words } from '../parser.ts'
@@ -34,6 +39,45 @@ const COUNT_DEFAULT = 500
  * operation, but it can take megabytes of the heap.
  */
 const pagePool = new Semaphore(LISTED_KEYS_MAX)
+
+const CLOSING = tryAgain("the connection began to close while the scan waited for its token's rate")
+
+function rateOf({ shared, target }: JobEnv): TokenRate | undefined {
+  return shared.service.access.rateOf(target.principal)
+}
+
+/** The most keys that a page should have. */
+function pageKeysOf(env: JobEnv): number {
+  return rateOf(env) ? RATED_SLICE_KEYS : LIST_LIMIT_MAX
+}
+
+/**
+ * Runs the work on one page, once the token's rate allows it and `pagePool` has room. Whatever `work` does with the
+ * environment that it gets is charged as part of the page.
+ */
+async function withPage<Outcome>(env: JobEnv, keys: number, work: (env: JobEnv) => Promise<Outcome>): Promise<Outcome> {
+  const rate = rateOf(env)
+  const pass = rate && (await passForPage(rate, keys, env))
+  try {
+    using _room = await pagePool.reserve(keys)
+    return await work(pass ? { ...env, target: withPass(env.target, pass) } : env)
+  } finally {
+    pass?.end()
+  }
+}
+
+/** A client that has closed its socket looks like one that only sends no more, so neither is waited for. */
+async function passForPage(rate: TokenRate, keys: number, { target: { caller }, note }: JobEnv): Promise<Pass> {
+  const call = { kind: 'page', keys } as const
+  const from = performance.now()
+  await delay(RATED_SLICE_PAUSE_MS)
+  const atOnce = rate.tryEnter(call)
+  const pass = atOnce ?? (await rate.waitToEnter(call, () => !caller.isEnding))
+  note.rateWaitMs += performance.now() - from
+  if (atOnce !== null || !caller.isEnding) return pass
+  pass.end()
+  throw CLOSING
+}
 
 function prefixesOf({ prefix }: Glob): readonly string[] {
   return prefixesOfNames(checkPrefix(prefix) === null ? prefix : '')
@@ -68,21 +112,23 @@ async function matching(names: readonly string[], glob: Glob): Promise<readonly 
   return new Promise((resolve) => slices.run(() => resolve(Promise.try(filter))))
 }
 
+/** `use` must make its calls with the environment that it gets. */
 export async function forEachPage(
   env: JobEnv,
   glob: Glob,
-  use: (names: readonly string[]) => Promise<void> | void,
+  use: (names: readonly string[], env: JobEnv) => Promise<void> | void,
   options: Pick<ListRequest, 'salvage'> = {},
 ): Promise<void> {
   const prefixes = prefixesOf(glob)
   // A suspended async function keeps its variables alive. So each page is handled in a call of its own, which returns
   // only the next position.
-  const usePage = async (at: PagePosition): Promise<PagePosition | null> => {
-    using _room = await pagePool.reserve(LIST_LIMIT_MAX)
-    const prefix = prefixes[at.listing]
-    const page = await pageOf(env, { ...options, prefix, cursor: at.cursor, limit: LIST_LIMIT_MAX })
-    await use(await matching(page.keys, glob))
-    return nextPage(at, page.cursor, prefixes.length)
+  const usePage = ({ listing, cursor }: PagePosition): Promise<PagePosition | null> => {
+    const limit = pageKeysOf(env)
+    return withPage(env, limit, async (pageEnv) => {
+      const page = await pageOf(pageEnv, { ...options, prefix: prefixes[listing], cursor, limit })
+      await use(await matching(page.keys, glob), pageEnv)
+      return nextPage({ listing, cursor }, page.cursor, prefixes.length)
+    })
   }
   for (let at: PagePosition | null = FIRST_PAGE; at !== null;) at = await usePage(at)
 }
@@ -107,13 +153,15 @@ async function scan(words: Words, env: JobEnv): Promise<Reply> {
   const cursor = cursorOf(words[1])
   const options = scanOptionsOf(words.slice(2))
   const prefixes = prefixesOf(options.glob)
-  using _room = await pagePool.reserve(Math.min(options.count + 1, LIST_LIMIT_MAX))
+  const limit = Math.min(options.count + 1, pageKeysOf(env))
   const found: string[] = []
   const from = Math.min(cursor, prefixes.length * LIST_OFFSETS - 1)
   for (const [index, prefix] of prefixes.entries()) {
     const start = index * LIST_OFFSETS
     if (from >= start + LIST_OFFSETS) continue
-    const [nextOffset, names] = await scanPage(env, prefix, Math.max(0, from - start), options)
+    const [nextOffset, names] = await withPage(env, limit, (pageEnv) =>
+      scanPage(pageEnv, { prefix, fromOffset: Math.max(0, from - start), limit }, options),
+    )
     found.push(...names)
     if (nextOffset > 0) return [String(start + nextOffset), found.map(keyOfName)]
   }
@@ -123,13 +171,12 @@ async function scan(words: Words, env: JobEnv): Promise<Reply> {
 /** The next offset is 0 after the last page. */
 async function scanPage(
   env: JobEnv,
-  prefix: string,
-  fromOffset: number,
-  { glob, count, type }: ReturnType<typeof scanOptionsOf>,
+  { prefix, fromOffset, limit: firstLimit }: { prefix: string; fromOffset: number; limit: number },
+  { glob, type }: ReturnType<typeof scanOptionsOf>,
 ): Promise<[nextOffset: number, names: string[]]> {
   // A page ends before its last key, which gives the next cursor. If all its keys share one offset, a larger page
   // follows.
-  for (const limit of [Math.min(count + 1, LIST_LIMIT_MAX), LIST_LIMIT_MAX]) {
+  for (const limit of [firstLimit, LIST_LIMIT_MAX]) {
     const { keys, next } = await pageOf(env, { prefix, fromOffset, limit })
     if (type !== null && type !== 'string' && !COLLECTION_TYPES.some(({ name }) => name === type)) return [0, []]
     if (next !== undefined && next.offset <= fromOffset) continue
@@ -143,7 +190,7 @@ async function scanPage(
 }
 
 async function keys(words: Words, env: JobEnv): Promise<Reply> {
-  using partial = new PartialReply(env)
+  using partial = new PartialReply(env, true)
   const pages: Buffer[] = []
   let count = 0
   let bytes = 0
@@ -161,11 +208,14 @@ async function keys(words: Words, env: JobEnv): Promise<Reply> {
 async function dbsize(_words: Words, env: JobEnv): Promise<Reply> {
   let count = 0
   // The keys on which the replicas disagree are still listed, so a page needs room as in `forEachPage`.
-  const countPage = async (cursor: string): Promise<string | null> => {
-    using _room = await pagePool.reserve(LIST_LIMIT_MAX)
-    const page = await pageOf(env, { cursor, limit: LIST_LIMIT_MAX, mayCount: true })
-    count += sizeOf(page)
-    return page.cursor
+  const countPage = (cursor: string): Promise<string | null> => {
+    const limit = pageKeysOf(env)
+    return withPage(env, limit, async (pageEnv) => {
+      // No limit applies to the keys that are only counted, so a token with a rate has them listed.
+      const page = await pageOf(pageEnv, { cursor, limit, mayCount: rateOf(env) === undefined })
+      count += sizeOf(page)
+      return page.cursor
+    })
   }
   for (let cursor: string | null = ''; cursor !== null;) cursor = await countPage(cursor)
   return count
