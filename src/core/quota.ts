@@ -3,13 +3,32 @@
 // - Below its quota, a bucket takes every write.
 // - From the quota on, it takes no new key, but a key that exists may grow a little. So a session can still be ended, a
 //   job marked as done, and a lock handed over.
-// - At its *ceiling*, nothing may grow. That bounds what many small steps add up to.
+// - At its *ceiling*, nothing may grow. The ceiling limits the bucket's *held* size, which is what its records take as they
+//   are stored, those of deleted keys included. So it bounds what the quota does not count, and what small steps add up to.
 
 /** What one write may add to a key between the quota and the ceiling. */
 export const SMALL_GROWTH_BYTES = 256
 
 export function ceilingOf(quotaBytes: number): number {
   return 2 * quotaBytes + 2 ** 20
+}
+
+/** What takes the room of a bucket that has reached its ceiling. The sizes are of one copy. */
+export interface CeilingUse {
+  readonly heldBytes: number
+  /** The part of `heldBytes` that deleted and expired keys take. */
+  readonly deletedBytes: number
+  readonly hasFeed: boolean
+}
+
+/** Says what takes the room, as a clause, and what frees it, as a sentence without its period. */
+export function explainCeiling({ heldBytes, deletedBytes, hasFeed }: CeilingUse): { cause: string; advice: string } {
+  const cause = `it holds ${heldBytes} bytes with the overhead of its keys, of which deleted and expired keys take ${deletedBytes}`
+  if (2 * deletedBytes < heldBytes) return { cause, advice: 'Delete keys, or have quotaBytes raised' }
+  const advice = hasFeed
+    ? 'Its change feed keeps those for up to twice changesSeconds, so wait, have that shortened, or have quotaBytes raised'
+    : 'Those go within a minute, or within a day if they had an idempotency key or were counters, sets or maps, so wait, or have quotaBytes raised'
+  return { cause, advice }
 }
 
 /** What a write does to a key. */

@@ -49,12 +49,19 @@ export const SIZE = {
 }
 export type SizeReply = Message<'size', typeof SIZE.reply>
 
-const BUCKET_SHARE = tuple({ bucket: BUCKET, keys: AMOUNT, bytes: AMOUNT })
+const BUCKET_SHARE = tuple({
+  bucket: BUCKET,
+  keys: AMOUNT,
+  bytes: AMOUNT,
+  /** These two are sent only `withHeld`, and only of a bucket that is counted. */
+  heldBytes: optional(AMOUNT),
+  deletedBytes: optional(AMOUNT),
+})
 export type BucketShare = ValueOf<typeof BUCKET_SHARE>
 
 /** Asks for the receiver's share of a bucket by its stored name, or of all with a quota (node/status/bucket-size.ts). */
 export const SHARES = {
-  request: { bucket: nullable(BUCKET), skipped: listOf(NAME) },
+  request: { bucket: nullable(BUCKET), skipped: listOf(NAME), withHeld: optional(BOOLEAN) },
   reply: { shares: nullable(listOf(BUCKET_SHARE)) },
 }
 export type SharesRequest = ObjectOf<typeof SHARES.request>

@@ -416,6 +416,11 @@ export const HotKeysJson = Type.Object({
 export const BucketSizeJson = Type.Object({
   keys: orNull(integer(), 'The keys that have a value. Null if no member could report.'),
   bytes: orNull(integer(), 'One copy of the keys and values, as `quotaBytes` counts them.'),
+  heldBytes: Type.Optional(
+    integer('With a quota: what one copy takes as it is stored, deleted and expired keys included.'),
+  ),
+  deletedBytes: Type.Optional(integer('With a quota: the part of `heldBytes` that deleted and expired keys take.')),
+  ceilingBytes: Type.Optional(integer('With a quota: the `heldBytes` from which no key may grow.')),
   unreported: texts('Members that are left out: they did not answer or are still receiving data.'),
 })
 

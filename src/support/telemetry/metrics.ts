@@ -19,7 +19,7 @@ export interface MetricsSource {
   readonly status: {
     hints(): HintStatus
     peers(): readonly { readonly name: string; readonly reachable: boolean }[]
-    quotaUse?(): Promise<readonly { readonly bucket: string; readonly share: number }[]>
+    quotaUse?(): Promise<readonly { readonly bucket: string; readonly share: number; readonly ceilingShare: number }[]>
     repair(): RepairStatus
     ring(): RingStatus
     stats(): Record<string, unknown>
@@ -146,6 +146,11 @@ export function createMetrics(
         'quorate_bucket_quota_used_ratio',
         `The size of a bucket in the whole cluster as a share of its quota, for the ${QUOTA_SERIES_MAX} fullest buckets.`,
         quotaUse.slice(0, QUOTA_SERIES_MAX).map(({ bucket, share }): Sample => [{ bucket }, share]),
+      )
+      set.gauge(
+        'quorate_bucket_ceiling_used_ratio',
+        'What the same buckets take as they are stored, deleted keys included, as a share of their ceilings.',
+        quotaUse.slice(0, QUOTA_SERIES_MAX).map(({ bucket, ceilingShare }): Sample => [{ bucket }, ceilingShare]),
       )
       addStatsMetrics(set, { ...ifStarted(() => source.status.stats()), process: readProcess?.() })
       return `${await runtimeText()}\n${await set.text()}`

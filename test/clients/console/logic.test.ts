@@ -150,7 +150,13 @@ test.for([
 })
 
 test('the finding of a full bucket leads to its Settings', () => {
-  const given = judged(facts({}), ...fullBucketFindings([{ bucket: 'b', share: 1 }], () => true))
+  const given = judged(
+    facts({}),
+    ...fullBucketFindings(
+      [{ bucket: 'b', share: 1, ceilingShare: 0.5, heldBytes: 1, deletedBytes: 0, hasFeed: false }],
+      () => true,
+    ),
+  )
   const advice = 'Delete keys, or raise “Quota” in the bucket’s Settings.'
   expect(findingsOf(given)).toMatchObject([{ advice, screen: 'Data' }])
 })

@@ -175,6 +175,8 @@ test('at its ceiling, a bucket takes only the records of transactions that free 
   const accounts = await db.atomic<string>('far-accounts')
   const remove = (key: string) => accounts.transaction((tx) => tx.delete(key), { idempotencyKey: key })
   await expect(remove('unknown')).rejects.toMatchObject({ code: 'bucket-full' })
+  expect(await ask('DELETE kv/far-accounts/unknown', '', { 'idempotency-key': 'once' })).toBe(FULL)
+  expect(await ask('DELETE kv/far-accounts/unknown')).toBe('ok')
   await remove('a')
 })
 
@@ -183,6 +185,36 @@ test('a transaction may overwrite a value and its metadata with as much', async 
     ask('POST transactions/overwritten', { ops: [{ op: 'put', key: 'k', text, meta: { a: 'b' } }] })
   await full('overwritten', { conflict: 'atomic' }, () => put(LARGE))
   expect([await put(LARGE), await put(LARGE + 'x'.repeat(257))]).toEqual(['ok', FULL])
+})
+
+test('the deleted keys of a queue with a feed fill its ceiling, and the refusal and the finding say so', async () => {
+  await node.putBucket('queue', { conflict: 'lww', changesSeconds: 3600 })
+  for (let round = 0; round < 22; round++) {
+    const keys = Array.from({ length: 100 }, (_, at) => `${round}-${at}`.padEnd(500, '-'))
+    for (const op of [{ op: 'put', text: 'job' }, { op: 'delete' }])
+      await ask('POST batch', { ops: keys.map((key) => ({ bucket: 'queue', key, ...op })) })
+  }
+  await ask('PUT kv/queue/last', 'job')
+  await node.putBucket('queue', { quotaBytes: 1024 })
+  const refusal = await fetch(`${url}/v1/kv/queue/new`, { method: 'PUT', body: 'v' })
+  const cause = /deleted and expired keys take \d{7}/
+  expect(await refusal.json()).toMatchObject({ code: 'bucket-full', detail: expect.stringMatching(cause) as string })
+  const { findings } = await node.status.pollCluster(() => true)
+  expect(findings.find(({ message }) => message.includes('"queue"'))).toMatchObject({
+    message: expect.stringMatching(cause) as string,
+    advice: expect.stringContaining('changesSeconds') as string,
+  })
+  const size = await node.status.bucketSize('queue')
+  expect(size).toMatchObject({ bytes: 7, ceilingBytes: 2048 + 2 ** 20 })
+  expect(size.deletedBytes).toBeGreaterThan(2200 * 500)
+  expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/ceiling_used_ratio\{bucket="queue"\} 1\./)
+
+  const retry = { 'quorate-fence': `1.999999999999999.${'a'.repeat(16)}` }
+  expect(await ask('PUT kv/queue/last', 'done')).toBe(FULL)
+  expect([await ask('DELETE kv/queue/last'), await ask('DELETE kv/queue/last', '', retry)]).toEqual(['ok', 'ok'])
+  expect([await ask('DELETE kv/queue/never'), await ask('DELETE kv/queue/never', '', retry)]).toEqual(['ok', FULL])
+  await node.putBucket('queue', { quotaBytes: 1_000_000 })
+  expect(await ask('PUT kv/queue/new', 'v')).toBe('ok')
 })
 
 test('a standby ignores its quota', async () => {

@@ -182,6 +182,8 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     if (token === null) return applySteps(command, step)
     const earlier = window.find(token, cell.revision)
     if (earlier !== null) return earlier === 'mismatch' ? earlier : [replayed(earlier, step, cell)]
+    // At its ceiling a bucket takes no new register, and remembering a result would need one.
+    if (base === null && command.isBucketFull && !command.growthBytesMax && step.op !== 'clear') return 'bucket-full'
     const results = window.covers(token, ageMs) ? applySteps(command, step) : 'too-old'
     // A full bucket stores nothing, so the same token works once there is room.
     if (results === 'bucket-full') return results

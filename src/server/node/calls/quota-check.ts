@@ -12,7 +12,7 @@ import type { Content } from '../../../core/causality/version.ts'
 import type { ClusterView } from '../../../core/membership/cluster-view.ts'
 import { ceilingOf, SMALL_GROWTH_BYTES } from '../../../core/quota.ts'
 import type { BucketRegistry } from '../../../dynamo/cluster/buckets/bucket-registry.ts'
-import { type AnyCall, type Call, singlesOf, withOptions } from '../../../dynamo/coordinator/calls.ts'
+import { type AnyCall, type Call, singlesOf, sizeOf, withOptions } from '../../../dynamo/coordinator/calls.ts'
 import type { KeyOptions } from '../../../dynamo/coordinator/operations.ts'
 import type { Storage } from '../../../dynamo/storage/storage.ts'
 import { race, reportIfBug } from '../../../errors.ts'
@@ -31,15 +31,21 @@ const WAIT_MS_MAX = 250
 const LANDING_MS = 10
 /** The room ends at this multiple of the quota, so that a bucket just below it is not measured for every overwrite. */
 const ROOM_FACTOR = 1.1
+/** Roughly what a record takes besides its key and value. */
+const OVERHEAD_BYTES = 64
 const RECORD_BYTES_MAX = 64 << 10
 
 /** What this node knows of the size of a bucket that is being written. */
 interface Meter {
   bytes: number
+  heldBytes: number
+  deletedBytes: number
   /** In monotonic time. */
   measuredAt: number
   /** The size of the writes that were admitted since that measurement began. */
   admittedBytes: number
+  /** What those writes may add to the held size. */
+  admittedHeldBytes: number
   /** The measurement in progress. */
   next: Promise<unknown> | null
 }
@@ -78,14 +84,16 @@ export class QuotaCheck {
     const { settings, isDeleted } = deps.buckets.resolve(stored)
     const { quotaBytes } = settings
     if (quotaBytes === null || settings.standby || isDeleted || deps.notServing() !== null) return this.#next.run(calls)
-    const meter = this.#meters.getOrInsert(stored, { bytes: 0, measuredAt: -Infinity, admittedBytes: 0, next: null })
+    const meter = this.#meters.getOrInsertComputed(stored, newMeter)
     const admitted: Call[] = []
     for (const call of calls) {
       const bytes = (call.options as KeyOptions).exceedsQuota === 'any' ? 0 : addedBytesOf(call)
       // The items of a large call are judged one by one.
       const isSmall = call.items === undefined || bytes < quotaBytes * (ROOM_FACTOR - 1)
-      if (bytes === 0 || (isSmall && this.#judge(stored, meter, quotaBytes) === 'room')) {
+      if (bytes === 0) admitted.push(this.#withoutGrowth(call, meter, quotaBytes))
+      else if (isSmall && this.#judge(stored, meter, quotaBytes) === 'room') {
         meter.admittedBytes += bytes
+        meter.admittedHeldBytes += bytes + sizeOf(call) * OVERHEAD_BYTES
         admitted.push(call)
       } else
         for (const one of singlesOf(call))
@@ -94,16 +102,38 @@ export class QuotaCheck {
     if (admitted.length > 0) this.#next.run(admitted)
   }
 
+  /** A delete or a touch never waits for a measurement. But it may leave a record for an absent key, which the ceiling limits. */
+  #withoutGrowth(call: Call, meter: Meter, quotaBytes: number): Call {
+    if (call.method !== 'delete' && call.method !== 'touch') return call
+    this.#judge(call.options.bucket, meter, quotaBytes)
+    meter.admittedHeldBytes += (call.options as KeyOptions).key.length + OVERHEAD_BYTES
+    return isAtCeiling(meter, quotaBytes) ? this.#explained(withOptions(call, { growthBytesMax: 0 }), meter) : call
+  }
+
+  /** The same call, whose refusal tells what has filled the bucket up to its ceiling. */
+  #explained(call: Call, { heldBytes, deletedBytes }: Meter): Call {
+    const hasFeed = this.#deps.buckets.resolve(call.options.bucket).settings.changesSeconds > 0
+    const atCeiling = { heldBytes, deletedBytes, hasFeed }
+    return {
+      ...call,
+      resolve: (outcome, at) => call.resolve(outcome.type === 'bucket-full' ? { ...outcome, atCeiling } : outcome, at),
+    }
+  }
+
   /** Starts a measurement if one is due. One is in progress whenever the result is `unknown`. */
   #judge(stored: string, meter: Meter, quotaBytes: number): 'room' | 'full' | 'unknown' {
     const { clock, clusterView } = this.#deps
     const ageMs = clock.monotonic() - meter.measuredAt
-    const isFull = meter.bytes >= quotaBytes
-    const roomBytes = (quotaBytes * ROOM_FACTOR - meter.bytes) / clusterView().ring.members.length
-    const isUsedUp = !isFull && meter.admittedBytes >= roomBytes
+    const members = clusterView().ring.members.length
+    const usesUp = (limit: number, measured: number, admitted: number): boolean =>
+      measured < limit && admitted >= (limit * ROOM_FACTOR - measured) / members
+    const isUsedUp =
+      !isAtCeiling(meter, quotaBytes) &&
+      (usesUp(quotaBytes, meter.bytes, meter.admittedBytes) ||
+        usesUp(ceilingOf(quotaBytes), meter.heldBytes, meter.admittedHeldBytes))
     if (ageMs > REFRESH_MS || isUsedUp) meter.next ??= this.#measure(stored, meter, ageMs > REFRESH_MS ? 0 : LANDING_MS)
     if (ageMs > 2 * REFRESH_MS || isUsedUp) return 'unknown'
-    return isFull ? 'full' : 'room'
+    return isFull(meter, quotaBytes) ? 'full' : 'room'
   }
 
   /** Resolves when the measurement ends, or when writes have waited long enough for it. */
@@ -111,10 +141,13 @@ export class QuotaCheck {
     const { clock } = this.#deps
     const run = async (): Promise<void> => {
       if (delayMs > 0) await sleep(clock, delayMs)
-      const includedBytes = meter.admittedBytes
-      const { bytes } = (await this.#deps.measure(stored))(stored)
-      meter.bytes = bytes ?? meter.bytes
-      meter.admittedBytes -= includedBytes
+      const { admittedBytes, admittedHeldBytes } = meter
+      const size = (await this.#deps.measure(stored))(stored)
+      meter.bytes = size.bytes ?? meter.bytes
+      meter.heldBytes = size.heldBytes ?? meter.heldBytes
+      meter.deletedBytes = size.deletedBytes ?? meter.deletedBytes
+      meter.admittedBytes -= admittedBytes
+      meter.admittedHeldBytes -= admittedHeldBytes
     }
     const ended = run()
       .catch(reportIfBug)
@@ -137,20 +170,37 @@ export class QuotaCheck {
       await race([next, sleep(clock, waitMs - waitedMs())])
       if (meter.next === next || waitedMs() >= waitMs) break
     }
-    const isFull = meter.bytes >= quotaBytes
-    if (!isFull) meter.admittedBytes += addedBytesOf(call)
-    const limits = isFull ? limitsOf(call as AnyCall, meter.bytes >= ceilingOf(quotaBytes)) : {}
-    this.#next.run([withOptions(call, { ...limits, timeoutMs: Math.max(1, Math.floor(timeoutMs - waitedMs())) })])
+    const bytes = addedBytesOf(call)
+    const hasRoom = !isFull(meter, quotaBytes)
+    const mayGrow = !isAtCeiling(meter, quotaBytes)
+    if (hasRoom) meter.admittedBytes += bytes
+    if (mayGrow) meter.admittedHeldBytes += (hasRoom ? bytes : Math.min(bytes, SMALL_GROWTH_BYTES)) + OVERHEAD_BYTES
+    const limits = hasRoom ? {} : limitsOf(call as AnyCall, mayGrow)
+    const limited = withOptions(call, { ...limits, timeoutMs: Math.max(1, Math.floor(timeoutMs - waitedMs())) })
+    this.#next.run([mayGrow ? limited : this.#explained(limited, meter)])
   }
 }
 
+function newMeter(): Meter {
+  const sizes = { bytes: 0, heldBytes: 0, deletedBytes: 0, admittedBytes: 0, admittedHeldBytes: 0 }
+  return { ...sizes, measuredAt: -Infinity, next: null }
+}
+
+function isAtCeiling({ heldBytes }: Meter, quotaBytes: number): boolean {
+  return heldBytes >= ceilingOf(quotaBytes)
+}
+
+function isFull(meter: Meter, quotaBytes: number): boolean {
+  return meter.bytes >= quotaBytes || isAtCeiling(meter, quotaBytes)
+}
+
 /** The options with which a write runs in a full bucket. */
-function limitsOf(call: AnyCall, isAtCeiling: boolean): Partial<TransactOptions> {
-  if (!isAtCeiling && isSmallExcess(call)) return {}
-  const growthBytesMax = isAtCeiling ? 0 : SMALL_GROWTH_BYTES
+function limitsOf(call: AnyCall, mayGrow: boolean): Partial<TransactOptions> {
+  if (mayGrow && isSmallExcess(call)) return {}
+  const growthBytesMax = mayGrow ? SMALL_GROWTH_BYTES : 0
   const record = call.method === 'transact' && call.options.ops.find(({ op, key }) => op === 'put' && isRecordKey(key))
   if (!record) return { growthBytesMax }
-  return { growthBytesMax, exempt: { key: record.key, extraBytes: isAtCeiling ? 0 : RECORD_BYTES_MAX } }
+  return { growthBytesMax, exempt: { key: record.key, extraBytes: mayGrow ? RECORD_BYTES_MAX : 0 } }
 }
 
 /** Whether the write may exceed the quota with its value, which is small. Only its engine knows that of a set or map. */

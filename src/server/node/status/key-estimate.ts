@@ -41,8 +41,8 @@ export function estimateHeld({ storage, buckets, clusterView }: EstimateDeps, bu
   const { memtable } = storage
   const { ring, self } = clusterView()
   const stored = storedNameOf(bucket, buckets.generationOf(bucket))
-  const { n, conflict } = buckets.stateOf(bucket).settings
-  const own = Array.from({ length: ring.partitions }, (_, at) => partitionId(at, n)).filter((id) =>
+  const { settings } = buckets.stateOf(bucket)
+  const own = Array.from({ length: ring.partitions }, (_, at) => partitionId(at, settings.n)).filter((id) =>
     ring.isPrimary(id, self),
   )
   const { keys: records, bytes, diskBytes } = memtable.usageOf(stored)
@@ -50,7 +50,7 @@ export function estimateHeld({ storage, buckets, clusterView }: EstimateDeps, bu
   let sampled = 0
   let withTtl = 0
   let ttlMs = 0
-  const sample = new LiveCount(conflict, nowMs)
+  const sample = new LiveCount(settings, nowMs)
   let sampledBytes = 0
   const isWanted = (_buffer: Buffer, _at: number, _bytes: number, name: string): boolean => {
     visited++

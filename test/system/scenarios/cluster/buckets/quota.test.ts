@@ -13,6 +13,7 @@ const begin = (bucket: Partial<BucketSettings> = {}): Promise<Scenario> =>
   Scenario.begin({ nodes: 6, partitions: 32, bucket: { conflict: 'lww', quotaBytes: QUOTA, ...bucket } })
 const sizeOf = async (s: Scenario, through: Host): Promise<number | null> =>
   (await s.cluster.time.runToCompletion(nodeOf(through).status.bucketSize(BUCKET))).bytes
+const reportOf = (s: Scenario) => s.cluster.time.runToCompletion(nodeOf(s.r0).status.bucketSize(BUCKET))
 const tryNewKey = async (s: Scenario, through: Host): Promise<string> => (await s.put(through, 'v', {}, 'new')).type
 const messagesOf = ({ cluster }: Scenario): number =>
   cluster.serving.reduce(
@@ -164,8 +165,24 @@ test('the counts follow random changes as a fresh scan does', async () => {
     await s.cluster.time.runFor(100)
     if (step % 30 !== 29) continue
     await s.cluster.time.runFor(1000)
-    const followed = await sizeOf(s, s.r0)
+    const followed = await reportOf(s)
     s.r0.node?.components?.storage.memtable.countsOf(BUCKET).clear()
-    expect(await sizeOf(s, s.r0)).toBe(followed)
+    expect(await reportOf(s)).toEqual(followed)
   }
+})
+
+test('deleted keys count towards the ceiling while the feed keeps them, but not while they only wait for a member', async () => {
+  const s = await Scenario.begin({ nodes: 4, bucket: { conflict: 'lww', quotaBytes: QUOTA, changesSeconds: 30 } })
+  await s.kill(s.r1)
+  for (let at = 0; at < 10; at++) {
+    await s.put(s.r0, 'job', {}, `${at}`.padEnd(500, '-'))
+    await s.delete(s.r0, `${at}`.padEnd(500, '-'))
+  }
+  await s.cluster.time.runFor(45_000)
+  const { bytes, heldBytes, deletedBytes } = await reportOf(s)
+  expect([bytes, heldBytes]).toEqual([0, deletedBytes])
+  expect(deletedBytes).toSatisfy((some: number) => some > 5000 && some < 7000)
+  await s.cluster.time.runFor(70_000)
+  expect(s.r0.node?.components?.storage.memtable.usageOf(BUCKET).keys).toBeGreaterThan(0)
+  expect(await reportOf(s)).toMatchObject({ heldBytes: 0, deletedBytes: 0 })
 })
