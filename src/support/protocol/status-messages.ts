@@ -16,6 +16,7 @@ import {
   type ObjectOf,
   oneOf,
   optional,
+  optionalKeepingZero,
   tuple,
   type ValueOf,
 } from './layout.ts'
@@ -54,8 +55,8 @@ const BUCKET_SHARE = tuple({
   keys: AMOUNT,
   bytes: AMOUNT,
   /** These two are sent only `withHeld`, and only of a bucket that is counted. */
-  heldBytes: optional(AMOUNT),
-  deletedBytes: optional(AMOUNT),
+  heldBytes: optionalKeepingZero(AMOUNT),
+  deletedBytes: optionalKeepingZero(AMOUNT),
 })
 export type BucketShare = ValueOf<typeof BUCKET_SHARE>
 

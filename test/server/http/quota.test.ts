@@ -175,8 +175,8 @@ test('at its ceiling, a bucket takes only the records of transactions that free 
   const accounts = await db.atomic<string>('far-accounts')
   const remove = (key: string) => accounts.transaction((tx) => tx.delete(key), { idempotencyKey: key })
   await expect(remove('unknown')).rejects.toMatchObject({ code: 'bucket-full' })
-  expect(await ask('DELETE kv/far-accounts/unknown', '', { 'idempotency-key': 'once' })).toBe(FULL)
-  expect(await ask('DELETE kv/far-accounts/unknown')).toBe('ok')
+  expect(await ask('DELETE kv/far-accounts/never', '', { 'idempotency-key': 'once' })).toBe(FULL)
+  expect(await ask('DELETE kv/far-accounts/never')).toBe('ok')
   await remove('a')
 })
 

@@ -106,7 +106,7 @@ const COMMAND = {
     ageMs: MILLISECONDS,
     locking: optional(LOCKING),
     isBucketFull: optional(BOOLEAN),
-    growthBytesMax: optional(INTEGER),
+    growthBytesMax: optionalKeepingZero(INTEGER),
   },
   reply: allComputed({
     /** See `CommandResult` for `mismatch`, `too-old`, `locked` and `bucket-full`. */
