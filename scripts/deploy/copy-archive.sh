@@ -54,6 +54,7 @@ send() {
     fail "The copy has $last, which a restore would prefer to $newest. Give this archive another folder in rclone.conf."
   gzip -dc <"$directory/$newest.point" >"$work/newest"
   grep -q '"isComplete":true' "$work/newest" || fail "The point $newest may lack keys, so no older one leaves the copy."
+  ! grep -qF '"leftOut":[' "$work/newest" || fail "The point $newest lacks an unreadable bucket, so no older one leaves the copy."
   echo "$newest" | cut -c 11-26 >"$directory/.copied.new" && mv -f "$directory/.copied.new" "$directory/.copied"
   if grep -qxF "$newest.point" "$work/descriptions"; then drop; fi
 }

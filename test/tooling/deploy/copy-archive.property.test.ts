@@ -52,6 +52,7 @@ interface ModelPoint {
 class World {
   readonly #folder = scratchDirectory()
   readonly points = new Map<string, ModelPoint>()
+  leftOut: string[] | undefined
   #day = 0
 
   constructor() {
@@ -91,7 +92,8 @@ class World {
     const chain = [name, ...base]
     this.points.set(name, { chain, day: this.#day, isComplete })
     const retention = { keepAllMs: ALL_DAYS * DAY_MS, keepMs: DAILY_DAYS * DAY_MS }
-    const description = { retention, files: chain.map((file) => ({ name: file, sha256: '' })), isComplete }
+    const files = chain.map((file) => ({ name: file, sha256: '' }))
+    const description = { retention, files, leftOut: this.leftOut, isComplete }
     writeFileSync(this.#local(`${name}.point`), gzipSync(JSON.stringify(description)))
     writeFileSync(this.#local(name), gzipSync(name))
     writeFileSync(this.#local(`${name}.partial`), 'unfinished')
@@ -152,4 +154,17 @@ test('each point of the copy is whole, leaves only after its time, and does leav
   })
   await fc.assert(property, { numRuns: 12, endOnFailure: true })
   expect(dropped).toBeGreaterThan(20)
+})
+
+test('no point leaves the copy for a newer one that leaves a bucket out', () => {
+  const world = new World()
+  const calm = { mishap: 'none', victim: 0, event: '', eventAt: 0, order: '' } as const
+  const one: Step = { ...calm, days: 1, points: [0], isComplete: true, dropsPoints: true }
+  world.advance(one)
+  expect(world.send(one)).toBe(true)
+  const earlier = world.list('copy')
+  world.leftOut = ['orders']
+  for (let days = 0; days <= DAILY_DAYS; days++) world.advance(one)
+  expect(world.send(one)).toBe(false)
+  expect(world.list('copy')).toEqual([...earlier, ...world.list('archive').filter((file) => !file.includes('partial'))])
 })
