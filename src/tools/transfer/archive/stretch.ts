@@ -152,9 +152,13 @@ function checkWidth({ bucket, earlier, later }: Stretch, all: readonly Stretch[]
   const [{ endedAt }, { startedAt }] = [earlier.point, later.point]
   if (Date.parse(startedAt) - Date.parse(endedAt) - (to - from) <= WIDER_MS_MAX) return
   const isAlone = all.some((other) => other.earlier.point !== earlier.point || other.later.point !== later.point)
-  const which = isAlone ? ` of ${quote(bucket)}` : ''
-  const step = isAlone ? `take that bucket apart from the others, with --bucket ${shellWord(bucket)}` : 'pass'
+  const tooWide = 'are over two minutes further apart than --from and --to; to take all changes between them, pass'
+  const times = `--from ${endedAt} --to ${startedAt}`
+  if (!isAlone) throw new CommandError(`the nearest points ${tooWide} ${times}`)
+  // No pattern can leave one bucket out, and an age would mean another time in the next command.
+  const others = all.filter((other) => other.bucket !== bucket).map((other) => `--bucket ${shellWord(other.bucket)}`)
+  const askedTimes = `--from ${new Date(from).toISOString()} --to ${new Date(to).toISOString()}`
   throw new CommandError(
-    `the nearest points${which} are over two minutes further apart than --from and --to; to take all changes between them, ${step} --from ${endedAt} --to ${startedAt}`,
+    `the nearest points of ${quote(bucket)} ${tooWide} only --bucket ${shellWord(bucket)} ${times}\nfor the other buckets, pass ${others.join(' ')} ${askedTimes}`,
   )
 }

@@ -7,6 +7,7 @@ import { CommandError } from '../../command/exit-status.ts'
 import { escapeText, quote } from '../../command/text.ts'
 import type { Archive } from '../archive/points.ts'
 import { type Change, changesOf, isTransactionRecord } from '../archive/stretch-changes.ts'
+import type { Stretch } from '../archive/stretch.ts'
 import { readResults } from '../bucket-reader.ts'
 import type { Bucket } from '../buckets.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
@@ -72,14 +73,16 @@ export class BucketPlan {
   /** The atomic keys with their earlier values that only a transaction of an earlier run can have written. */
   readonly #perhapsUndone: Change[] = []
   #togetherBytesLeft: number
+  /** Whether the records of transactions are chosen. A list has none of them, so they follow its keys. */
+  #choosesRecords = false
 
   static async of(run: UndoRun, target: UndoTarget): Promise<BucketPlan> {
     const bytesMax = target.bucket.isAtomic ? await valueBytesMaxOf(run.connection) : 0
     const plan = new BucketPlan(run, target, await readIntents(run.archive, target.stretch), bytesMax)
     await plan.later.catchUp(run.archive)
+    plan.#choosesRecords = target.bucket.isAtomic && (await choosesAnyKey(run, target.stretch))
     await plan.#planKeys()
-    // A list without any key of the stretch chooses no transaction either.
-    if (plan.hasLaterRecords && (run.chosen === null || plan.listedKeys > 0)) await plan.#planLaterRecords()
+    if (plan.hasLaterRecords && plan.#choosesRecords) await plan.#planLaterRecords()
     return plan
   }
 
@@ -148,7 +151,7 @@ export class BucketPlan {
 
   #exclusionOf({ key, isCreation }: Change): Exclusion | null {
     const { chosen, options } = this.#run
-    if (isTransactionRecord(this.target.stretch, key) && (isCreation || chosen?.size !== 0)) return null
+    if (isTransactionRecord(this.target.stretch, key) && this.#choosesRecords) return null
     if (chosen?.has(key) === false) return 'unlisted'
     return isCreation && !options.prune ? 'created' : null
   }
@@ -217,6 +220,14 @@ export class BucketPlan {
     this.left.add(key)
     this.#run.report.add(effect, this.target.bucket.name, key)
   }
+}
+
+/** False for a list without any key of the stretch. */
+async function choosesAnyKey({ chosen, filter }: UndoRun, stretch: Stretch): Promise<boolean> {
+  if (chosen === null) return true
+  const isListed = (key: string): boolean => !isRecordKey(key) && chosen.has(key) && filter.chooses(stretch.bucket, key)
+  for await (const _changes of changesOf(stretch, ({ key }) => isListed(key))) return true
+  return false
 }
 
 /** Reads at most 1000 keys. */

@@ -12,7 +12,7 @@ import { configure, keyUrl, send, storedTexts } from '../../../system/integratio
 import { agreeAfter, agreeIfAsked, runCli, saying } from '../../cli/fake-node.ts'
 import { quotedCommands } from '../advice.ts'
 import { readBackup } from '../backups.ts'
-import { archivedNode, around } from './archived-node.ts'
+import { archivedNode, around, withClockAhead } from './archived-node.ts'
 
 /** Runs each command that a refusal advises, and agrees if it asks. By default, all must succeed. */
 async function follow(refusal: string, statuses: readonly number[] = []): Promise<void> {
@@ -258,6 +258,22 @@ test.for(['', 'other\n'])('a list without any key of the stretch deletes no tran
   expect(await shop.get('x')).toBe(0)
 })
 
+test('a list without any key of the stretch brings back no transaction’s record', async () => {
+  const node = await archivedNode()
+  const shop = await node.db.atomic<number>('shop')
+  await shop.set('x', 0)
+  const order = () => shop.transaction((tx) => tx.increment('x'), { idempotencyKey: 'order' })
+  const first = await around(node, order)
+  const { undo } = await around(node, () => first.undo('--bucket shop'))
+  const list = join(node.directory, '..', 'keys')
+  writeFileSync(list, 'x\n')
+  expect(await undo(`--bucket shop --keys-from ${list} --dry-run`)).toMatchObject({ status: 0, restored: 2 })
+  writeFileSync(list, 'other\n')
+  expect(await undo(`--bucket shop --keys-from ${list}`)).toMatchObject({ status: 0, restored: 0 })
+  await order()
+  expect(await shop.get('x')).toBe(1)
+})
+
 test('a dry run, a refusal, a question and an unasked run each name every changed key once', async () => {
   const node = await archivedNode()
   const shop = await node.db.atomic<number>('shop')
@@ -303,6 +319,22 @@ test('a stretch that is much wider than the requested one needs its own times', 
   const refused = await undo('--from', '5m', '--to', '4m')
   expect(refused).toMatchObject({ status: 1, stderr: saying('over two minutes') })
   expect((await undo(...refused.stderr.trim().split(' ').slice(-4))).status).toBe(0)
+})
+
+test('the advice for a bucket that is read more rarely than the others undoes them all', async () => {
+  const node = await archivedNode()
+  const [large, small] = [await node.db.lww<number>('large'), await node.db.lww<number>('small')]
+  await Promise.all([large.set('tea', 1), small.set('tea', 1)])
+  await withClockAhead(-600_000, () => node.addPoint())
+  await small.set('tea', 2)
+  const { endedAt } = await node.addPoint('--bucket', 'small')
+  await Promise.all([large.set('tea', 0), small.set('tea', 0)])
+  await node.addPoint()
+  const refused = await node.cli('undo', '--bucket', '*', '--from', endedAt, '--to', endedAt, '--yes')
+  expect(refused).toMatchObject({ status: 1, stderr: saying('points of "large" are over two minutes') })
+  for (const flags of refused.stderr.match(/--bucket .*/g) ?? [])
+    expect((await node.cli('undo', '--yes', ...flags.split(' '))).status).toBe(0)
+  expect([await large.get('tea'), await small.get('tea')]).toEqual([1, 2])
 })
 
 test('a point that did not cover a bucket does not count for it', async () => {
