@@ -5,7 +5,7 @@ import { fieldsOf, packedRequest, sendBatch } from '../../clients/client/request
 import type { Channel } from '../../clients/client/requests/channel.ts'
 import { encodeHeader, failureOfResponse } from '../../clients/client/transport/http.ts'
 import type { Failure, Operation, Result, StoredSibling, Success } from '../../clients/client/operations.ts'
-import { BATCH_BYTES_MAX, estimatedBytes } from '../../clients/client/requests/forms.ts'
+import { BATCH_MAX, estimatedBytes } from '../../clients/client/requests/forms.ts'
 import { sendSingle, siblingsIn } from '../../clients/client/requests/single-request.ts'
 import type { Answer } from '../command/answers.ts'
 import { textOfHeader } from '../command/header-text.ts'
@@ -136,7 +136,7 @@ export class KeyStore {
       if (put.change === undefined && !isBatchable(put.value)) continue
       const operation = this.#operationOf(put)
       const size = estimatedBytes(operation) + ELEMENT_BYTES * (12 + put.value.meta.length)
-      if (bytes + size > BATCH_BYTES_MAX) await flush()
+      if (bytes + size > BATCH_MAX.bytes) await flush()
       batch.push(operation)
       positions.push(position)
       bytes += size

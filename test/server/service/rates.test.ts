@@ -350,7 +350,7 @@ test('callers counts the refusals on every member, also those of batches', async
 })
 
 test('the Node client waits within its timeout, even with failFast, and keeps its lock meanwhile', async () => {
-  const { client, overdraw, pay, refused, node, rate } = await serve()
+  const { client, overdraw, pay, payAfterRefusals, refused, node, rate } = await serve()
   const db = client({ failFast: true, timeout: '60s' })
   const bucket = db.bucket('b')
   overdraw(100)
@@ -367,9 +367,34 @@ test('the Node client waits within its timeout, even with failFast, and keeps it
   await vi.waitUntil(() => charges.mock.calls.length >= 4 || lock.signal.aborted)
   expect(await lock.release()).toBe(true)
   expect(node.asked.filter((asked) => 'key' in asked && asked.key === 'k0')).toEqual([])
-  pay()
+  // In small batches, the writes need more than one second of the rate.
+  payAfterRefusals()
   await writes
 })
+
+test.each([
+  [150, 1],
+  [20, 8000],
+])(
+  'the Node client’s %i concurrent writes of %i bytes do not wait for the debt of large calls',
+  async (count, size) => {
+    const { client, rate, setRate, clock } = await serve()
+    setRate(10_000)
+    clock.ms += 1000
+    const bucket = client({ timeout: '30s' }).bucket('b')
+    await bucket.set('first', 1)
+    rate.charge(1_000_000, undefined, true)
+    const refusals = vi.spyOn(rate, 'holdRefusal')
+    for (const fill of 'xy') {
+      refusals.mockClear()
+      const keys = Array.from({ length: count }, (_, at) => `k${at}`)
+      await Promise.all(keys.map((key) => bucket.set(key, fill.repeat(size))))
+      expect(await bucket.getMany(keys)).toEqual(keys.map(() => fill.repeat(size)))
+      // The client learns of the debt from its first large batch.
+      expect(refusals.mock.calls.length > 0).toBe(fill === 'x')
+    }
+  },
+)
 
 test('the Node client’s feed keeps its page while it waits to read a key that was too large for it', async () => {
   const node = await startNode({ clock: new SystemClock(), limits: { ...DEFAULT_LIMITS, siblingBytesMax: 20 << 20 } })
