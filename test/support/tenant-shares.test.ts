@@ -117,3 +117,12 @@ test('a slow script may run again after the time that its refusal names, and qui
   expect((nowMs = overruns.waitMs('acme', 'slow'))).toBe(10_000)
   expect(overruns.waitMs('acme', 'slow')).toBe(0)
 })
+
+test('one late run does not make a lock’s script slow, but a series of them does', () => {
+  const overruns = new ScriptOverruns(() => 0)
+  overruns.count('acme', 'slow', 310)
+  overruns.count('acme', 'lock', 40)
+  expect(overruns.waitMs('acme', 'lock')).toBe(0)
+  for (let run = 0; run < 3; run++) overruns.count('acme', 'lock', 40)
+  expect(overruns.waitMs('acme', 'lock')).toBeGreaterThan(0)
+})

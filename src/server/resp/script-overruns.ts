@@ -14,11 +14,13 @@ import { OVERRUN_MS_MAX, OVERRUN_TIME_SHARE, SLICE_MS } from './limits.ts'
 
 /** A tenant with this many slow scripts is treated as if all were slow. */
 const SLOW_SCRIPTS_MAX = 1000
+/** A script is slow once it has overrun by this much without a quick run. A garbage collection alone takes less. */
+const SLOW_MS_MIN = 100
 
 interface Overruns {
   ms: number
-  /** The SHA-1 of each script whose last run was slow. */
-  readonly slowScripts: Set<string>
+  /** By the SHA-1 of a script, its overruns since its last quick run. */
+  readonly slowScripts: Map<string, number>
 }
 
 export class ScriptOverruns {
@@ -37,7 +39,7 @@ export class ScriptOverruns {
     const overruns = this.#tenants.get(tenant)
     if (overruns === undefined) return 0
     const { ms, slowScripts } = overruns
-    const isSlow = slowScripts.has(sha) || slowScripts.size >= SLOW_SCRIPTS_MAX
+    const isSlow = (slowScripts.get(sha) ?? 0) >= SLOW_MS_MIN || slowScripts.size >= SLOW_SCRIPTS_MAX
     const excessMs = ms - (isSlow ? OVERRUN_MS_MAX.slow : OVERRUN_MS_MAX.all)
     return Math.max(0, (excessMs * this.#tenants.size) / OVERRUN_TIME_SHARE)
   }
@@ -45,9 +47,10 @@ export class ScriptOverruns {
   count(tenant: string, sha: string, runMs: number): void {
     if (runMs <= SLICE_MS) return void this.#tenants.get(tenant)?.slowScripts.delete(sha)
     this.#drain()
-    const overruns = this.#tenants.getOrInsert(tenant, { ms: 0, slowScripts: new Set() })
+    const overruns = this.#tenants.getOrInsert(tenant, { ms: 0, slowScripts: new Map() })
     overruns.ms += runMs - SLICE_MS
-    if (overruns.slowScripts.size < SLOW_SCRIPTS_MAX) overruns.slowScripts.add(sha)
+    const { slowScripts } = overruns
+    if (slowScripts.size < SLOW_SCRIPTS_MAX) slowScripts.set(sha, (slowScripts.get(sha) ?? 0) + runMs - SLICE_MS)
   }
 
   #drain(): void {
