@@ -39,6 +39,8 @@ const TIMEOUT_MS_MIN = 10_000
 const TIMEOUT_MS_MAX = 30_000
 /** The pause after the client has given up on all addresses, which it does at once if no certificate is valid. */
 const UNAVAILABLE_PAUSE_MS = 500
+/** How long the other addresses may still answer, once one has led to the cluster that the caller knows. */
+const OTHER_PROBES_MS = 1000
 
 /** The addresses lead to another cluster than at the start. */
 export class ReplacedError extends CommandError {}
@@ -67,17 +69,19 @@ export class ClusterConnection implements Cluster, AsyncDisposable {
 
   /**
    * Fails at once if none of the addresses leads to a node, or if they lead to several clusters. Passes a message about
-   * each address without a node to `warn`.
+   * each address without a node to `warn`. A caller that connects again and again gives `knownId`, so that a frozen
+   * node does not cost it a timeout each time.
    */
   static async open(
     origins: readonly string[],
     credentials: Credentials,
     retryMs: number,
     warn: (line: string) => void,
+    knownId?: string,
   ): Promise<ClusterConnection> {
     const connection = new ClusterConnection(origins, credentials, retryMs)
     try {
-      connection.clusterId = await connection.#identify(warn)
+      connection.clusterId = await connection.#identify(warn, knownId)
       return connection
     } catch (error) {
       await connection[Symbol.asyncDispose]()
@@ -95,11 +99,11 @@ export class ClusterConnection implements Cluster, AsyncDisposable {
     setMaxListeners(0, this.signal)
   }
 
-  async #identify(warn: (line: string) => void): Promise<string> {
+  async #identify(warn: (line: string) => void, knownId: string | undefined): Promise<string> {
     // The user sees no report of these retries, so they end even if `--retry-for` is infinite.
     const call = this.#call(this.retryMs === Infinity ? TIMEOUT_MS_MAX : this.retryMs)
     for (let round = 0; ; round++) {
-      const probes = await Promise.all(this.#topology.seeds.map((seed) => probe(seed, this.proxy)))
+      const probes = await probeAll(this.#topology.seeds, this.proxy, knownId)
       const [first, ...others] = probes.filter((one) => 'id' in one)
       const failed = probes.filter((one) => 'error' in one)
       if (first !== undefined) {
@@ -285,6 +289,20 @@ export class ClusterConnection implements Cluster, AsyncDisposable {
 type Probe =
   | { readonly id: string; readonly url: string; readonly cluster: ClusterStatus }
   | { readonly error: CommandError; readonly mayPass: boolean }
+
+/** Leaves out the addresses that stay silent after one has led to the cluster `knownId`. */
+async function probeAll(seeds: readonly Endpoint[], proxy: string | null, knownId?: string): Promise<Probe[]> {
+  const probes = new Map<Endpoint, Probe>()
+  const known = Promise.withResolvers<void>()
+  const ask = async (seed: Endpoint): Promise<void> => {
+    const found = await probe(seed, proxy)
+    probes.set(seed, found)
+    if ('id' in found && found.id === knownId) known.resolve()
+  }
+  const impatience = known.promise.then(() => delay(OTHER_PROBES_MS, null, { ref: false }))
+  await Promise.race([Promise.all(seeds.map(ask)), impatience])
+  return seeds.flatMap((seed) => probes.get(seed) ?? [])
+}
 
 async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
   const { url } = endpoint

@@ -25,7 +25,8 @@ export interface StandardOutput {
 }
 
 export interface Environment {
-  readonly connect: () => Promise<ClusterConnection>
+  /** With the id of the expected cluster, it waits only briefly for a silent address. */
+  readonly connect: (knownId?: string) => Promise<ClusterConnection>
   /** What the file name "-" reads. */
   readonly input: Readable
   /** What the file name "-" writes to. */

@@ -23,15 +23,21 @@ interface TransferFlags extends NodeFlags {
   readonly quiet?: boolean
 }
 
-export async function openConnection(flags: TransferFlags, io: CommandIo, onWarning: Warn): Promise<ClusterConnection> {
+export async function openConnection(
+  flags: TransferFlags,
+  io: CommandIo,
+  onWarning: Warn,
+  knownId?: string,
+): Promise<ClusterConnection> {
   const { ClusterConnection } = await import('../../transfer/cluster-connection.ts')
-  return ClusterConnection.open(originsOf(flags, io), await credentialsOf(flags, io), flags.retryFor * 1000, onWarning)
+  const origins = originsOf(flags, io)
+  return ClusterConnection.open(origins, await credentialsOf(flags, io), flags.retryFor * 1000, onWarning, knownId)
 }
 
 export function environmentOf(command: Command, io: CommandIo): Environment {
   const flags = command.optsWithGlobals<TransferFlags>()
   return {
-    connect: () => openConnection(flags, io, (line) => warn(io, line)),
+    connect: (knownId) => openConnection(flags, io, (line) => warn(io, line), knownId),
     input: io.stdin,
     output: {
       isTerminal: io.stdout.isTTY === true,

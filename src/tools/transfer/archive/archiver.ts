@@ -193,7 +193,7 @@ export class Archiver implements AsyncDisposable {
   async #add(demand: Demand, env: Environment, signal: AbortSignal): Promise<AddedPoint> {
     const archive = this.#archive
     const { names } = this.#options
-    await using connection = await env.connect()
+    await using connection = await env.connect(archive.points.at(-1)?.clusterId)
     connection.hasLowPriority = true
     requireSameCluster(archive, connection.clusterId)
     await this.#cleanUp()
