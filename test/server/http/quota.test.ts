@@ -269,7 +269,7 @@ test.for(STATES.flatMap((state) => (['siblings', 'lww', 'atomic'] as const).map(
   async ([conflict, state]) => {
     const bucket = `model-${conflict}-${state.length}`
     const send = await withTokens()
-    const sizes = new Map([...'abc'].map((key) => [key, 300]))
+    const sizes = new Map(['a', 'b', 'c'].map((key) => [key, 300]))
     await full(bucket, { conflict }, async () => {
       for (const key of 'xyz') await ask(`PUT kv/${bucket}/${key}`, 'x'.repeat(state === 'full' ? 1000 : 400_000))
       for (const [key, size] of sizes) await ask(`PUT kv/${bucket}/${key}`, 'x'.repeat(size))
@@ -278,7 +278,7 @@ test.for(STATES.flatMap((state) => (['siblings', 'lww', 'atomic'] as const).map(
     const pick = <T>(list: readonly T[]): T => list[(seed = (seed * 48_271) % 2_147_483_647) % list.length]!
     const ways = ['put', 'batch', ...(conflict === 'atomic' ? ['transaction'] : [])]
     for (let step = 0; step < 40; step++) {
-      const [key, way, exceeds] = [pick([...'abc', `new${step}`]), pick(ways), pick([true, false])]
+      const [key, way, exceeds] = [pick(['a', 'b', 'c', `new${step}`]), pick(ways), pick([true, false])]
       const before = sizes.get(key)
       const size = Math.max(1, (before ?? 0) + pick([-100, 0, 1, 256, 257]))
       const text = 'x'.repeat(size)

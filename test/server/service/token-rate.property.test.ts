@@ -64,9 +64,9 @@ const largeValue = fc.record({
   isOutsize: fc.constant(true),
 })
 
-test('over a minute a token gets about its rate, however it mixes its calls', () => {
+test('over a minute a token gets about its rate, however it mixes its calls', async () => {
   const phase = fc.array(fc.oneof(largeCall, smallCall, largeValue), { minLength: 1, maxLength: 6 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(phase, { minLength: 1, maxLength: 6 }), (phases) => {
       const { run, step, spent } = world()
       const steps = 60_000 / STEP_MS
@@ -80,9 +80,9 @@ test('over a minute a token gets about its rate, however it mixes its calls', ()
   )
 })
 
-test('small calls within the rate never wait, whatever large calls cost', () => {
+test('small calls within the rate never wait, whatever large calls cost', async () => {
   const costs = fc.array(fc.integer({ min: 1, max: STEP_COST }), { minLength: 1 })
-  fc.assert(
+  await fc.assert(
     fc.property(costs, fc.array(largeCall, { minLength: 1 }), ms, (small, large, smallMs) => {
       const { run, step } = world()
       for (let at = 0; at < 400; at++, step()) {
@@ -95,9 +95,9 @@ test('small calls within the rate never wait, whatever large calls cost', () => 
   )
 })
 
-test('beside small calls of up to the full rate, a large call passes at about the time that it was told', () => {
+test('beside small calls of up to the full rate, a large call passes at about the time that it was told', async () => {
   const pace = fc.oneof(fc.constant(STEP_COST), fc.integer({ min: 0, max: STEP_COST }))
-  fc.assert(
+  await fc.assert(
     fc.property(pace, fc.integer({ min: 2 * RATE, max: 10 * RATE }), (smallCost, pageCost) => {
       const { rate, run, step } = world()
       const goOn = (forMs: number): void => {
