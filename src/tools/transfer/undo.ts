@@ -60,7 +60,10 @@ async function findOrEndStretches(
   const found = await findStretches(earlier, asked, cleanUp).catch(asResult(NoLaterPoint))
   if (!(found instanceof NoLaterPoint)) return { archive: earlier, stretches: found, options: asked }
   if (asked.to > Date.now())
-    throw new CommandError(`${found.message}, which is in the future; for this moment, pass --to now`, found.status)
+    throw new CommandError(
+      '--to is in the future, so no point began after it; for this moment, pass --to now',
+      found.status,
+    )
   const { archive, point } = await getPoint(earlier, asked.bucket, env)
   // The running archive may be on a machine whose clock is behind.
   const options = { ...asked, to: Math.max(asked.from, Math.min(asked.to, Date.parse(point.startedAt))) }

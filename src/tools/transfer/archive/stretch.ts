@@ -69,10 +69,13 @@ async function openStretches(
     return { point, chain, entry: await entryIn(chain, bucket) }
   }
   const stretches = new Map<string, Stretch>()
-  for (const name of choice.bucket) {
-    const buckets = isPattern(name) ? bucketsToWrite(name, await bucketsNear(archive, choice)) : [name]
+  const chosen = new Map<string, string[]>()
+  for (const name of choice.bucket)
+    chosen.set(name, isPattern(name) ? bucketsToWrite(name, await bucketsNear(archive, choice)) : [name])
+  const candidates = [...new Set([...chosen.values()].flat())]
+  for (const [name, buckets] of chosen) {
     for (const bucket of buckets) {
-      const [first, last] = pointsOf(archive, bucket, choice)
+      const [first, last] = pointsOf(archive, bucket, candidates, choice)
       const [earlier, later] = [await open(first, bucket), await open(last, bucket)]
       if ((earlier.entry ?? later.entry) !== null) stretches.set(bucket, { bucket, earlier, later })
     }
@@ -95,7 +98,7 @@ export function spanOf(stretches: readonly Stretch[]): { readonly from: string; 
 
 /** The buckets of the nearest points. Runs of `archive` with other `--bucket`s each have their own nearest ones. */
 async function bucketsNear(archive: Archive, choice: StretchChoice): Promise<string[]> {
-  const nearest = new Set(pointsAround(archive, archive.points, choice, ''))
+  const nearest = new Set(pointsAround(archive, archive.points, choice))
   for (const series of Map.groupBy(archive.points, ({ names }) => JSON.stringify(names)).values())
     for (const point of [lastEndedBy(series, choice.from), firstBegunBy(series, choice.to)])
       if (point !== undefined) nearest.add(point)
@@ -110,28 +113,31 @@ async function bucketsNear(archive: Archive, choice: StretchChoice): Promise<str
 }
 
 /** Only those points count that have the bucket as it was at their time. */
-function pointsOf(archive: Archive, bucket: string, choice: StretchChoice): [Point, Point] {
+function pointsOf(archive: Archive, bucket: string, all: readonly string[], choice: StretchChoice): [Point, Point] {
   const usable = archive.points.filter(
     (one) => isIntact(one, bucket) && covers(one, bucket) && !one.repeats.includes(bucket),
   )
-  const which = usable.length < archive.points.length ? `that has all current keys of ${quote(bucket)} ` : ''
-  return pointsAround(archive, usable, choice, which)
+  if (usable.length === archive.points.length) return pointsAround(archive, usable, choice)
+  const which = `that has all current keys of ${quote(bucket)} `
+  return pointsAround(archive, usable, choice, which, adviceOnOthers(bucket, all, choice))
 }
 
 function pointsAround(
   { path }: Archive,
   points: readonly Point[],
   { from, to }: StretchChoice,
-  which: string,
+  which: string = '',
+  advice: string = '',
 ): [Point, Point] {
   const none = `no point of ${quote(path)} ${which}`
   const first = lastEndedBy(points, from)
   if (first === undefined) {
     const earliest = points[0] === undefined ? '' : `; the first ended at ${points[0].endedAt}`
-    throw new CommandError(`${none}ended before ${new Date(from).toISOString()}${earliest}`, EXIT.notFound)
+    throw new CommandError(`${none}ended before ${new Date(from).toISOString()}${earliest}${advice}`, EXIT.notFound)
   }
   const last = firstBegunBy(points.slice(points.indexOf(first) + 1), to)
-  if (last === undefined) throw new NoLaterPoint(`${none}began after ${new Date(to).toISOString()}`, EXIT.notFound)
+  if (last === undefined)
+    throw new NoLaterPoint(`${none}began after ${new Date(to).toISOString()}${advice}`, EXIT.notFound)
   return [first, last]
 }
 
@@ -148,17 +154,26 @@ async function entryIn(chain: Chain, bucket: string): Promise<BucketEntry | null
   return null
 }
 
-function checkWidth({ bucket, earlier, later }: Stretch, all: readonly Stretch[], { from, to }: StretchChoice): void {
+function checkWidth({ bucket, earlier, later }: Stretch, all: readonly Stretch[], choice: StretchChoice): void {
   const [{ endedAt }, { startedAt }] = [earlier.point, later.point]
-  if (Date.parse(startedAt) - Date.parse(endedAt) - (to - from) <= WIDER_MS_MAX) return
+  if (Date.parse(startedAt) - Date.parse(endedAt) - (choice.to - choice.from) <= WIDER_MS_MAX) return
   const isAlone = all.some((other) => other.earlier.point !== earlier.point || other.later.point !== later.point)
   const tooWide = 'are over two minutes further apart than --from and --to; to take all changes between them, pass'
   const times = `--from ${endedAt} --to ${startedAt}`
   if (!isAlone) throw new CommandError(`the nearest points ${tooWide} ${times}`)
-  // No pattern can leave one bucket out, and an age would mean another time in the next command.
-  const others = all.filter((other) => other.bucket !== bucket).map((other) => `--bucket ${shellWord(other.bucket)}`)
-  const askedTimes = `--from ${new Date(from).toISOString()} --to ${new Date(to).toISOString()}`
-  throw new CommandError(
-    `the nearest points of ${quote(bucket)} ${tooWide} only --bucket ${shellWord(bucket)} ${times}\nfor the other buckets, pass ${others.join(' ')} ${askedTimes}`,
+  const advice = adviceOnOthers(
+    bucket,
+    all.map((other) => other.bucket),
+    choice,
   )
+  throw new CommandError(
+    `the nearest points of ${quote(bucket)} ${tooWide} only --bucket ${shellWord(bucket)} ${times}${advice}`,
+  )
+}
+
+/** A further line of a refusal. No pattern can leave one bucket out, and an age would mean another time in the next command. */
+function adviceOnOthers(refused: string, all: readonly string[], { from, to }: StretchChoice): string {
+  const others = all.filter((bucket) => bucket !== refused).map((bucket) => `--bucket ${shellWord(bucket)}`)
+  const times = `--from ${new Date(from).toISOString()} --to ${new Date(to).toISOString()}`
+  return others.length === 0 ? '' : `\nfor the other buckets, pass ${others.join(' ')} ${times}`
 }

@@ -180,3 +180,17 @@ test('the spool moves what exceeds its memory to files, and leaves none', async 
   }
   expect(readdirSync(directory)).toEqual([])
 })
+
+test('an undo that an unreadable bucket stops says how to undo the others', async () => {
+  const { db, cli, addPoint } = await archivedNode()
+  const [scratch, orders] = await Promise.all([db.lww<number>('acme.scratch'), db.lww<number>('acme.orders')])
+  await Promise.all([scratch.set('k', 1), orders.set('k', 1)])
+  const { endedAt } = await addPoint()
+  await orders.set('k', 2)
+  using _outage = refusing(/^\/v1\/kv\/acme\.scratch\?/)
+  const refused = await cli('undo', '--from', endedAt, '--to', 'now', '--bucket', 'acme.*', '--yes')
+  expect(refused).toMatchObject({ status: 3, stderr: saying('current keys of "acme.scratch"') })
+  const [, advice = ''] = /for the other buckets, pass (.*)/.exec(refused.stderr) ?? []
+  expect((await cli('undo', ...advice.split(' '), '--yes')).status).toBe(0)
+  expect(await orders.get('k')).toBe(1)
+})
