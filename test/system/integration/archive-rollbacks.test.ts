@@ -8,7 +8,7 @@ import { expect, test, vi } from 'vitest'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import { MAIN } from '../../../scripts/harness/node-process.ts'
 import { Archive } from '../../../src/tools/transfer/archive/points.ts'
-import { DifferenceSink } from '../../../src/tools/transfer/dump/difference-sink.ts'
+import { Spool } from '../../../src/tools/transfer/archive/spool.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
 import { type Contents, contentsOf } from '../../tools/transfer/archive/point-contents.ts'
@@ -54,14 +54,14 @@ test.for(IS_RELEASE ? [1, 3] : [1])(
     for (const [name, settings] of Object.entries(BUCKETS)) await cluster.configure(name, settings)
     await put('kept', 'old')
     // The copies are taken after the point has got the cursor of `fed`, and before it lists that bucket.
-    const seek = Reflect.get(DifferenceSink.prototype, 'seek')
-    let sinks = 0
-    vi.spyOn(DifferenceSink.prototype, 'seek').mockImplementation(async function (this: DifferenceSink) {
-      if (++sinks === 3) {
+    const add = Reflect.get(Spool.prototype, 'add')
+    const adding = vi.spyOn(Spool.prototype, 'add').mockImplementation(async function (this: Spool, bucket, lines) {
+      if (bucket === 'fed') {
+        adding.mockRestore()
         await whileStopped((dir) => cpSync(dir, `${dir}.copy`, { recursive: true }))
         await send('PUT', `${keyUrl(url, 'fed', 'listed')}?w=all`, 'undone')
       }
-      return seek.call(this)
+      return add.call(this, bucket, lines)
     })
     await addPoint()
     expect(backups[1]!.get('fed')!.has('listed')).toBe(true)
