@@ -11,6 +11,7 @@ import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { openConnection } from '../../../src/tools/cli/transfers/transfer-command.ts'
 import { addPoint } from '../../../src/tools/transfer/archive/add-point.ts'
+import { CheckedFiles } from '../../../src/tools/transfer/archive/checked-files.ts'
 import { Archive, covers } from '../../../src/tools/transfer/archive/points.ts'
 import { NO_PROGRESS } from '../../../src/tools/transfer/environment.ts'
 import { SeenLosses } from '../../../src/tools/transfer/seen-losses.ts'
@@ -96,7 +97,10 @@ test('a point is added although some names and patterns match nothing', async ()
   const { url, folder } = await tenants()
   await using connection = await openConnection({ url, retryFor: 30 }, { env: {} } as never, () => {})
   const env = { warn() {}, note() {}, startProgress: async () => NO_PROGRESS } as never
-  const job = { archive: await Archive.open(folder), retention: { keepAllMs: 1e9, keepMs: 1e9 }, connection, env }
+  const archive = await Archive.open(folder)
+  await using files = new CheckedFiles(archive)
+  const retention = { keepAllMs: 1e9, keepMs: 1e9 }
+  const job = { archive, files, afresh: ['*'], everyMs: 60_000, retention, connection, env }
   const unmatchedOf = async (...names: string[]) => (await addPoint({ ...job, names })).unmatched
   expect(await unmatchedOf('acne.*')).toEqual(['acne.*'])
   expect(await unmatchedOf('acme.*', 'acne.*', 'other', 'otter', 'acme.accounts')).toEqual(['acne.*', 'otter'])

@@ -2,8 +2,9 @@
 // header must say which ones did, so nothing can go into the file before that.
 
 import { readFile, rm, writeFile } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { crc32 } from 'node:zlib'
+import { asOwnerOf } from '../../../server/io/effective-user.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { unwritableFile } from '../../command/file-errors.ts'
 import { bucketLine, compress } from '../backup-format.ts'
@@ -70,7 +71,10 @@ export class Spool implements AsyncDisposable {
     const path = `${this.#partialPath}.${this.#paths.length}`
     this.#paths.push(path)
     try {
-      await writeFile(path, await this.#checkRoom(bytes), { mode: 0o600, flag: 'wx' })
+      await this.#checkRoom(bytes)
+      await asOwnerOf(dirname(path), (base) =>
+        writeFile(join(base, basename(path)), bytes, { mode: 0o600, flag: 'wx' }),
+      )
     } catch (error) {
       throw new SpoolFailure((error instanceof CommandError ? error : unwritableFile(path, error, EXIT.failed)).message)
     }

@@ -103,7 +103,7 @@ test.skipIf(!IS_ROOT)('root creates every file as the owner of the directory (sk
   expect(filesOfRoot(directory)).toEqual([])
   await using _lock = await lockArchive(directory)
   const requests = new PointRequests(directory)
-  const asking = pointOrLock(directory, { note() {} })
+  const asking = pointOrLock(directory, [], { note() {} })
   await expect.poll(() => requests.waiting()).toHaveLength(1)
   expect(filesOfRoot(directory)).toEqual([])
   await requests.answer(await requests.waiting(), { point: 'new' })
@@ -137,7 +137,7 @@ test.skipIf(!IS_ROOT)('root follows no link out of the archive (skipped without 
   symlinkSync(elsewhere, join(directory, '.requests'))
   {
     await using _lock = await lockArchive(directory)
-    await expect(pointOrLock(directory, { note() {} })).rejects.toThrow('cannot write')
+    await expect(pointOrLock(directory, [], { note() {} })).rejects.toThrow('cannot write')
   }
   await fs.rm(join(directory, '.lock'))
   symlinkSync(join(elsewhere, 'lock'), join(directory, '.lock'))
