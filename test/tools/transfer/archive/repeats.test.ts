@@ -1,6 +1,5 @@
 // A bucket that cannot be read, or whose turn has not come, holds up no other, and no command takes it for current.
 
-import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -173,7 +172,7 @@ test('the spool moves what exceeds its memory to files, and leaves none', async 
   {
     await using spool = new Spool(join(directory, 'point.partial'))
     await spool.keep(Buffer.alloc(64 * 1024 * 1024))
-    const bytes = randomBytes(100)
+    const bytes = Buffer.alloc(100, 'piece ')
     const [taken] = [await spool.keep(bytes), await spool.keep(bytes)]
     expect(readdirSync(directory)).toHaveLength(2)
     expect(await spool.take(taken)).toEqual(bytes)
