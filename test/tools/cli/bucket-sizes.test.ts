@@ -39,10 +39,11 @@ test('the command shows keys, bytes and quota of the buckets that the token may 
 test('with --json, the sizes stay out of what can be sent back as settings', async () => {
   const { cli, get } = await tenants()
   const { stdout } = await cli('bucket --json')
+  const bytes = expect.closeTo(10_240, -3) as unknown
   expect(JSON.parse(stdout)).toEqual({
     ...((await (await get('buckets')).json()) as object),
     sizes: [
-      { name: 'acme', keys: 2, bytes: expect.closeTo(10_240, -3) as unknown, unreported: [] },
+      { name: 'acme', keys: 2, bytes, heldBytes: bytes, deletedBytes: 0, ceilingBytes: 3 << 20, unreported: [] },
       { name: 'globex', keys: 0, bytes: 0, unreported: [] },
     ],
     warnings: [],
