@@ -8,7 +8,7 @@ import { createHttpServer } from '../../../src/server/http/server.ts'
 import { AccessControl } from '../../../src/server/service/access-control.ts'
 import { KvService } from '../../../src/server/service/kv-service.ts'
 import { FEED_READERS_MAX } from '../../../src/server/service/limits.ts'
-import { RATE_MAX } from '../../../src/server/service/token-rate.ts'
+import { RATE_MAX, TokenRate } from '../../../src/server/service/token-rate.ts'
 import { TenantShares } from '../../../src/support/tenant-shares.ts'
 import { InMemoryPorts } from '../resp/in-memory-ports.ts'
 
@@ -52,8 +52,11 @@ test('the client’s watch and feed go on while its token has no place to wait',
   onTestFinished(() => http.close(0).then(() => {}))
   const headers = { authorization: 'Bearer acme', accept: 'text/event-stream' }
   const streams = [await fetch(`${http.address}/v1/changes/b`, { headers })]
-  streams.push(await fetch(`${http.address}/v1/kv/b/k/watch`, { headers }))
-  expect(streams.map(({ status }) => status)).toEqual([200, 429])
+  using held = vi.spyOn(TokenRate.prototype, 'holdRefusal')
+  for (const path of ['kv/b/k/watch', 'changes/b']) streams.push(await fetch(`${http.address}/v1/${path}`, { headers }))
+  expect(streams.map(({ status }) => status)).toEqual([200, 429, 429])
+  // Callers that ask again at once would otherwise load the node with refusals.
+  expect(held).toHaveBeenCalledTimes(2)
   const db = createClient(http.address, { token: 'acme', discover: false, warnings: false })
   onTestFinished(() => db.close())
   const bucket = db.bucket<string>('b')

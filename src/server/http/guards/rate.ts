@@ -2,12 +2,15 @@
 // refusals into problems. A batch or transaction asks again when its body shows how many keys it has.
 
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { WrongBucketMode } from '../../../dynamo/coordinator/operations.ts'
 import type { NodeApi } from '../../node/node.ts'
 import type { Pass } from '../../service/allowance.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
+import type { Rejected } from '../../service/requests.ts'
 import { HOLD_MS_MAX, isLarge, type RatedCall, type TokenRate } from '../../service/token-rate.ts'
 import { callerOf } from '../connections/incoming-request.ts'
+import { refusalOfWatcher } from '../errors/failures.ts'
 import { Refusal } from '../errors/problems.ts'
 import { OPTIONS } from '../options.ts'
 import { LEASE_ROUTE, pathParameter, TOUCH_ROUTE, WATCH_ROUTE } from '../requests/key-target.ts'
@@ -96,6 +99,19 @@ export async function heldRefusal(
   await rate.holdRefusal(call, holdMsLeft(request))
   request.routedAtMs = performance.now()
   return refusalOfRate(parts, rate, request, call)
+}
+
+/** Throws the refusal of a watch or a feed reader. That of a place is spaced out too, because it costs the token nothing. */
+export async function refuseWatcher(
+  { access }: KvService,
+  request: FastifyRequest,
+  refusal: Rejected | WrongBucketMode,
+): Promise<never> {
+  if (refusal.type === 'rejected' && refusal.reason === 'too-many-watchers') {
+    request.principal.pass?.end()
+    await access.rateOf(request.principal)?.holdRefusal({ kind: 'page' }, holdMsLeft(request))
+  }
+  throw refusalOfWatcher(refusal)
 }
 
 /** A request waits for at most a quarter of its timeout. */

@@ -6,7 +6,7 @@ import type { KeyWatcher } from '../../service/watchers.ts'
 import type { AppParts } from '../app-parts.ts'
 import { EventStream, eventText, wantsEvents } from '../responses/event-stream.ts'
 import { withFixedQuorum } from '../errors/missed-quorums.ts'
-import { problemOfFailure, refusalOfRejected, refusalOfWatcher, throwIfRejected } from '../errors/failures.ts'
+import { problemOfFailure, refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
 import { callerOf, exemptFromPacing, whenGone } from '../connections/incoming-request.ts'
 import { itemJson } from '../responses/items.ts'
 import {
@@ -20,6 +20,7 @@ import { type HttpKeyRequest, type KeyRoute, WATCH_ROUTE } from '../requests/key
 import { WATCH_WAIT_MS } from '../limits.ts'
 import { OPTIONS } from '../options.ts'
 import { type Refusal, refusalOf } from '../errors/problems.ts'
+import { refuseWatcher } from '../guards/rate.ts'
 import { bucketInPath, refuseOtherN } from '../guards/replication-factor.ts'
 import { NO_VALUE, readAfter, readOption, readWaitMs } from '../requests/request-headers.ts'
 import { WATCH_SCHEMA } from './key-docs.ts'
@@ -65,10 +66,11 @@ export function watchRoute(app: FastifyInstance, deps: WatchRouteDeps): void {
       (result) => responder.onResult(result),
       (why) => responder.onEnd(why),
     )
-    if (opened.type !== 'open') throw refusalOfWatcher(opened)
+    if (opened.type !== 'open') return refuseWatcher(deps.service, request, opened)
     const exchange = { ...deps, ...opened, request, reply, after }
     const responder = wantsEvents(request) ? streaming(exchange) : polling(exchange, waitMs)
     whenGone(raw, reply.raw, responder.onGone)
+    return undefined
   })
 }
 
