@@ -19,7 +19,7 @@ export async function prepareTarget(connection: ClusterConnection, { name, setti
   if (!isConfigured && !(await holdsKeys(connection, await lookUpBucket(connection, name)))) {
     const json = { ...settings, standby: true }
     const answer = await connection.ask({ method: 'PUT', path: bucketPath(name), headers: IF_NEW, json })
-    // With 412, somebody else has just created it, such as another shard.
+    // With 412, another process has just created it, such as another shard.
     if (answer.status !== 412 && bodyIn(answer, BODY.settings) === null) {
       const { message, status } = errorOf(answer)
       const advice = `or create it with the source's settings, such as: quorate bucket ${shellWord(name)} conflict=${escapeText(String(settings['conflict']))} standby=true`

@@ -120,7 +120,7 @@ export async function checkNotDeleted(connection: ClusterConnection, targets: re
 export async function revive(connection: ClusterConnection, { name, settings }: Bucket): Promise<Bucket> {
   const request = { method: 'PUT', path: bucketPath(name), headers: { 'if-none-match': '*' }, json: settings } as const
   const answer = await connection.ask(request)
-  // With 412, an earlier attempt or somebody else has just created it.
+  // With 412, an earlier attempt or another client has just created it.
   if (answer.status !== 412 && bodyIn(answer, BODY.settings) === null) {
     const { message, status } = failure(answer)
     throw new CommandError(`cannot create the bucket ${quote(name)} again: ${message}`, status)
