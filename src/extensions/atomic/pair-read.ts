@@ -13,6 +13,7 @@ import type { KeyName } from '../../core/ring/partition.ts'
 import { type KeyPlan, keyNameIn } from '../../dynamo/coordinator/plan.ts'
 import { nearFirst } from '../../dynamo/coordinator/read/read-targets.ts'
 import { readBatchOf } from '../../dynamo/coordinator/replicas/batch-requests.ts'
+import { BATCH_KEYS_MAX } from '../../support/protocol/batch-messages.ts'
 import type { CommandTally } from '../key-commands/job.ts'
 import { majorityOf } from './model/paxos.ts'
 import { decodeRegister, type Register } from './model/register.ts'
@@ -41,6 +42,8 @@ export async function readWithPeer(
   keys: readonly string[],
   bytesMax: number,
 ): Promise<PairRead | null> {
+  // The peer's step is one message.
+  if (keys.length > BATCH_KEYS_MAX) return null
   const names = keys.map((key) => keyNameIn(plan, key))
   const quorums = quorumsOfAll(deps, plan, names)
   const votes = quorums.length === 0 ? null : ownVotes(deps, names, bytesMax, true)

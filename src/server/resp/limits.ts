@@ -74,6 +74,8 @@ export const READ_AHEAD_BYTES: number = 128 * KIB
 export const RUNNING_COMMANDS_MAX: number = 32 * KIB
 /** The keys that the pages of all listings in progress may have together. Further listings wait. */
 export const LISTED_KEYS_MAX = 4000
+/** The keys of the commands that a pipeline runs as one transaction. Their locks delay other clients. */
+export const PIPELINE_GROUP_KEYS_MAX = 256
 /** After a command has waited this long, its group may lock keys that other connections keep writing. */
 export const PIPELINE_BEHIND_MS = 500
 /** The keys of one command that are in progress together. */

@@ -6,11 +6,10 @@
 
 import type { Receiver } from '../../core/receiver.ts'
 import { countGroup, onlyKeyOf } from '../../extensions/key-commands/model/groups.ts'
-import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import type { JobEnv, Shared } from './commands/command.ts'
 import { groupSizeOf } from './execution.ts'
 import { asReadError, UnknownOutcome } from './failures.ts'
-import { PIPELINE_BEHIND_MS } from './limits.ts'
+import { PIPELINE_BEHIND_MS, PIPELINE_GROUP_KEYS_MAX } from './limits.ts'
 import { asReply, type Reply, ReplyError } from './reply.ts'
 import { runTransaction, type Work } from './several-keys.ts'
 
@@ -68,7 +67,7 @@ export class Pipeline {
       works.push(work)
     }
     const isBehind = performance.now() - startedAt > PIPELINE_BEHIND_MS
-    const keysMax = groupSizeOf(this.#shared, TRANSACTION_KEYS_MAX)
+    const keysMax = groupSizeOf(this.#shared, PIPELINE_GROUP_KEYS_MAX)
     return countGroup(works, { keysMax, isAvoided: (key) => !isBehind && writers.isCrowded(key) })
   }
 

@@ -38,7 +38,13 @@ import {
 import { TOO_MANY_KEYS } from './failures.ts'
 import { joinSteps } from './joined-steps.ts'
 import { isRead, type KeyOperation, type Result, type Target } from './key-operation.ts'
-import { ARGUMENT_OVERHEAD_BYTES, COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
+import {
+  ARGUMENT_OVERHEAD_BYTES,
+  COMMAND_BYTES_MAX,
+  PIPELINE_GROUP_KEYS_MAX,
+  TRANSACTION_COMMANDS_MAX,
+  WINDOW_OPERATIONS,
+} from './limits.ts'
 import { usesOnlyDeclaredKeys } from './lua/declared-keys.ts'
 import { evictionInstead, overBudget, valueIn } from './oversized.ts'
 import type { Words } from './parser.ts'
@@ -286,7 +292,7 @@ export class QueuedTransaction {
       return { key, ...joinSteps(operations, this.#shared), atomicFeature }
     })
     const body: JobBody = async (env) => {
-      const all = (await runOperations(wholes, env, undefined, TRANSACTION_KEYS_MAX)).values()
+      const all = (await runOperations(wholes, env, undefined, WINDOW_OPERATIONS)).values()
       const next = (results: Iterator<Result> | undefined, { steps }: KeyOperation): Result[] =>
         steps.map(() => results?.next().value as Result)
       const resultsOf = new Map(wholes.map((whole) => [whole.key, whole.marked(next(all, whole)).values()]))
@@ -371,14 +377,14 @@ export class QueuedTransaction {
   }
 }
 
-/** What the commands do in a transaction. Undefined unless they all use keys, and few enough for one. */
+/** What the commands do in a pipeline's group. Undefined unless they all use keys, and few enough for a group. */
 export function workOf(queued: readonly Queued[], { principal, bucket }: Target, shared: Shared): Work | undefined {
   const keys: string[] = []
   let isWrite = false
   for (const { command, words } of queued) {
     if (command.kind !== 'key' && command.kind !== 'script') return undefined
     const used = command.kind === 'key' ? keysOf(command, words) : declaredKeysOf(words)
-    if (keys.length + used.length > TRANSACTION_KEYS_MAX) return undefined
+    if (keys.length + used.length > PIPELINE_GROUP_KEYS_MAX) return undefined
     for (const key of used) keys.push(typeof key === 'string' ? key : nameOfKey(key))
     isWrite ||= command.access === 'write' && (command.kind === 'key' || shared.databases.mayWrite(bucket, principal))
   }
