@@ -1,5 +1,5 @@
 // Reports the limits that fill up over a cluster's lifetime and never drain, so that none is reached without warning.
-// `src/README.md` lists everything that grows with a cluster's history.
+// `cluster/README.md` says what each of them grows with.
 
 import { GENERATION_MAX } from '../../../core/bucket-generation.ts'
 import { EPOCH_MAX } from '../../../core/causality/actor.ts'
