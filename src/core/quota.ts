@@ -5,12 +5,24 @@
 //   job marked as done, and a lock handed over.
 // - At its *ceiling*, nothing may grow. The ceiling limits the bucket's *held* size, which is what its records take as they
 //   are stored, those of deleted keys included. So it bounds what the quota does not count, and what small steps add up to.
+// - A call that stores no value may still leave a record for an absent key: a delete is remembered for its retries, and a
+//   transaction locks each of its keys. Such records have a *margin* above the ceiling, so that deletes go on there. Once
+//   that is used up, no key gets a record unless it has one.
 
 /** What one write may add to a key between the quota and the ceiling. */
 export const SMALL_GROWTH_BYTES = 256
 
 export function ceilingOf(quotaBytes: number): number {
   return 2 * quotaBytes + 2 ** 20
+}
+
+/** The margin, as a share of the ceiling. It is larger than what the writes that are in progress usually overshoot. */
+const MARGIN_SHARE = 1 / 4
+
+/** Live keys above the ceiling do not use the margin, because a lowered quota must not stop their deletion. */
+export function isMarginUsedUp({ heldBytes, deletedBytes }: Omit<CeilingUse, 'hasFeed'>, quotaBytes: number): boolean {
+  const ceilingBytes = ceilingOf(quotaBytes)
+  return Math.min(deletedBytes, heldBytes - ceilingBytes) >= ceilingBytes * MARGIN_SHARE
 }
 
 /** What takes the room of a bucket that has reached its ceiling. The sizes are of one copy. */

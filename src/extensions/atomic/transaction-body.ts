@@ -69,6 +69,7 @@ export function bodyOf(
     valueBytesMax,
     growthBytesMax,
     exempt: options.exempt,
+    storedOnly: options.storedOnly,
     commitMs,
     token,
     ageMs: token === null ? 0 : (options.retryAgeMs ?? 0),

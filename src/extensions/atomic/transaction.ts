@@ -38,7 +38,8 @@ import { type OptimisticRead, type OptimisticReadDeps, readOptimistically } from
 
 export type TransactionDeps = OptimisticReadDeps & Pick<ProposalBatchDeps, 'random' | 'isClockOff' | 'background'>
 
-export interface TransactionBody extends Pick<Command, 'token' | 'ageMs'>, Pick<TransactOptions, 'exempt'> {
+export interface TransactionBody
+  extends Pick<Command, 'token' | 'ageMs'>, Pick<TransactOptions, 'exempt' | 'storedOnly'> {
   /** See `KeyOptions`. */
   readonly growthBytesMax?: number | undefined
   /** The keys that the transaction may lock, sorted and without duplicates. */
@@ -181,11 +182,11 @@ export class Transaction {
   /**
    * Whether to try the transaction without locks first, as a read-only one does. A lock creates a record for a missing
    * key, which the sweeper cannot remove while a replica is down. During that time, a transaction that may write
-   * therefore first checks whether all its keys are missing and stay missing.
+   * therefore first checks whether all its keys are missing and stay missing. So does one at its bucket's ceiling.
    */
   #triesWithoutLocks(): boolean {
-    const { keys, token, mayWrite } = this.#body
-    return token === null && (!mayWrite || keys.some((key) => this.#reachOf(key) !== 'all'))
+    const { keys, token, mayWrite, storedOnly } = this.#body
+    return token === null && (!mayWrite || storedOnly !== undefined || keys.some((key) => this.#reachOf(key) !== 'all'))
   }
 
   /** Runs the transaction on an optimistic read. Returns null if it needs locks after all. */
@@ -369,7 +370,8 @@ export class Transaction {
     const read = isAnchor || reads.has(key) ? GET : STAT
     const check = action === 'lock' ? this.#checkBeforeLock(attempt, key) : null
     const step = check === null ? read : { ...check, op: read.op }
-    const command = { steps: [step], token: isAnchor ? token : null, ageMs, locking }
+    const isBucketFull = this.#body.storedOnly?.has(key)
+    const command = { steps: [step], token: isAnchor ? token : null, ageMs, locking, isBucketFull }
     const waitedMs = clock.monotonic() - this.#startedAt
     const sent = this.#attempts > 1 ? asRetry(command, waitedMs) : aged(command, waitedMs)
     const reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)

@@ -175,10 +175,88 @@ test('at its ceiling, a bucket takes only the records of transactions that free 
   const accounts = await db.atomic<string>('far-accounts')
   const remove = (key: string) => accounts.transaction((tx) => tx.delete(key), { idempotencyKey: key })
   await expect(remove('unknown')).rejects.toMatchObject({ code: 'bucket-full' })
-  expect(await ask('DELETE kv/far-accounts/never', '', { 'idempotency-key': 'once' })).toBe(FULL)
-  expect(await ask('DELETE kv/far-accounts/never')).toBe('ok')
   await remove('a')
 })
+
+/** Fills a bucket of plain values up to its ceiling. */
+const atCeiling = (bucket: string, conflict: BucketSettings['conflict']): Promise<void> =>
+  full(bucket, { conflict }, async () => {
+    for (const key of 'abc') await ask(`PUT kv/${bucket}/${key}`, 'x'.repeat(400_000))
+    for (const key of 'de') await ask(`PUT kv/${bucket}/${key}`, 'v')
+  })
+const deletedBytesOf = async (bucket: string) => (await node.status.bucketSize(bucket)).deletedBytes
+const FENCED_RETRY = { 'quorate-fence': `1.999999999999999.${'a'.repeat(16)}` }
+
+test('at its ceiling, a refused transaction leaves no record for the keys that it would add', async () => {
+  await atCeiling('refused', 'atomic')
+  const adding = (key: string) => ({ ops: ['d', key].map((one) => ({ op: 'put', key: one, text: 'w' })) })
+  expect(await ask('POST transactions/refused', adding('before'))).toBe(FULL)
+  expect(await ask('POST transactions/refused', adding('later'), { 'idempotency-key': 'once' })).toBe(FULL)
+  expect(await deletedBytesOf('refused')).toBe(0)
+  expect(await ask('POST transactions/refused', adding('e'))).toBe('ok')
+})
+
+test('at its ceiling, a delete of a key that never existed goes on, and is remembered', async () => {
+  await atCeiling('absent', 'atomic')
+  expect(await ask('PUT kv/absent/new', 'v')).toBe(FULL)
+  const absent = await db.atomic<string>('absent')
+  await absent.delete('never')
+  await absent.transaction((tx) => ['d', 'nor-this'].forEach((key) => tx.delete(key)))
+  const remove = () => ask('DELETE kv/absent/later', '', { 'idempotency-key': 'once' })
+  expect(await remove()).toBe('ok')
+  await node.putBucket('absent', { quotaBytes: null })
+  await ask('PUT kv/absent/later', 'v')
+  expect([await remove(), await ask('GET kv/absent/later')]).toEqual(['ok', 'ok'])
+})
+
+test.for(['atomic', 'lww', 'siblings', 'counter', 'set', 'map'] as const)(
+  'once deleted keys have used up the margin, no call leaves a record for an absent key: %s',
+  async (conflict) => {
+    const bucket = `margin-${conflict}`
+    const isPlain = conflict === 'atomic' || conflict === 'lww' || conflict === 'siblings'
+    const change = {
+      counter: { op: 'increment' },
+      set: { op: 'update', add: ['v'] },
+      map: { op: 'update', set: { a: 1 } },
+    }
+    const write = isPlain ? { op: 'put', text: 'v' } : change[conflict]
+    const batch = (keys: string[], op: object) =>
+      ask('POST batch', { ops: keys.map((key) => ({ bucket, key, ...op })) })
+    await full(bucket, { conflict, changesSeconds: 3600 }, async () => {
+      await batch(['a', 'b'], write)
+      for (let round = 0; round < 14; round++) {
+        const keys = Array.from({ length: 100 }, (_, at) => `${round}-${at}`.padEnd(1000, '-'))
+        for (const op of [write, { op: 'delete' }]) await batch(keys, op)
+      }
+    })
+    await batch(['new'], write)
+    const before = await deletedBytesOf(bucket)
+    expect(before).toBeGreaterThan(1.25 * (2048 + 2 ** 20))
+
+    const once = { 'idempotency-key': 'once' }
+    const variants = [{}, once, FENCED_RETRY, { ...once, 'if-match': '*' }, { ...once, 'if-none-match': '*' }]
+    for (const [at, headers] of variants.entries()) {
+      const path = `kv/${bucket}/absent-${at}`
+      await ask(`GET ${path}`)
+      await ask(`GET ${path}?lease=1`)
+      await ask(`PUT ${path}`, 'v', headers)
+      await ask(`DELETE ${path}`, '', headers)
+      await ask(`POST ${path}/touch?ttl=60`, '', headers)
+      await ask(`POST ${path}/increment`, '', headers)
+      await ask(`POST ${path}/update`, { remove: ['v'] }, headers)
+      for (const op of [{ op: 'get' }, { op: 'delete' }, { op: 'touch', ttl: 60 }, { op: 'put', text: 'v' }])
+        for (const others of [[], [{ op: 'put', key: 'a', text: 'w' }]])
+          await ask(`POST transactions/${bucket}`, { ops: [{ ...op, key: `absent-${at}` }, ...others] }, headers)
+    }
+    expect(await deletedBytesOf(bucket)).toBe(before)
+    expect([await ask(`DELETE kv/${bucket}/never`), await ask(`DELETE kv/${bucket}/a`)]).toEqual(['ok', 'ok'])
+    if (conflict !== 'atomic') return
+    const transact = (op: string, ...keys: string[]) =>
+      ask(`POST transactions/${bucket}`, { ops: keys.map((key) => ({ op, key })) })
+    expect(await transact('get', 'b', 'never')).toBe('ok')
+    expect([await transact('delete', 'never', 'nor-this'), await transact('delete', 'b')]).toEqual(['ok', 'ok'])
+  },
+)
 
 test('a transaction may overwrite a value and its metadata with as much', async () => {
   const put = (text: string) =>
@@ -209,10 +287,9 @@ test('the deleted keys of a queue with a feed fill its ceiling, and the refusal 
   expect(size.deletedBytes).toBeGreaterThan(2200 * 500)
   expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/ceiling_used_ratio\{bucket="queue"\} 1\./)
 
-  const retry = { 'quorate-fence': `1.999999999999999.${'a'.repeat(16)}` }
   expect(await ask('PUT kv/queue/last', 'done')).toBe(FULL)
-  expect([await ask('DELETE kv/queue/last'), await ask('DELETE kv/queue/last', '', retry)]).toEqual(['ok', 'ok'])
-  expect([await ask('DELETE kv/queue/never'), await ask('DELETE kv/queue/never', '', retry)]).toEqual(['ok', FULL])
+  for (const key of ['last', 'never'])
+    for (const headers of [{}, FENCED_RETRY]) expect(await ask(`DELETE kv/queue/${key}`, '', headers)).toBe('ok')
   await node.putBucket('queue', { quotaBytes: 1_000_000 })
   expect(await ask('PUT kv/queue/new', 'v')).toBe('ok')
 })

@@ -62,3 +62,21 @@ test('an lww database', async () => {
   const replies = await client.pipeline('SET new v', 'SET a longer', 'SET other v', 'DEL b')
   expect(replies.map((reply) => isOom(reply) || reply)).toEqual([true, '+OK', true, ':1'])
 })
+
+test('refused transactions on absent keys fill no more than the margin above the ceiling', async () => {
+  const large = ['x', 'y', 'z'].map((key) => `SET ${key} ${'x'.repeat(400_000)}`)
+  await ports.nodes[0]!.putBucket('redis-3', { conflict: 'atomic' })
+  const client = await fullDatabase(3, ...large)
+  const deletedBytes = async () => (await ports.nodes[0]!.status.bucketSize('redis-3')).deletedBytes ?? 0
+  let round = 0
+  const growthByRefusal = async (): Promise<number> => {
+    const before = await deletedBytes()
+    const pairs = Array.from({ length: 50 }, (_, at) => [`${round}-${at}`.padEnd(1000, '-'), 'v'])
+    round++
+    expect((await client.pipeline(['MSET', 'a', 'v', ...pairs.flat()]))[0]).toSatisfy(isOom)
+    return (await deletedBytes()) - before
+  }
+  await vi.waitUntil(async () => (await growthByRefusal()) === 0 && (await deletedBytes()) > 2 ** 18, 10_000)
+  const replies = await client.pipeline('MGET a never', 'DEL never', 'DEL never nor-this', 'DEL a b')
+  expect(replies).toEqual([['*2', '$one', '$-1'], ':0', ':0', ':2'])
+})

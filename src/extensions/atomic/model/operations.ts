@@ -67,6 +67,8 @@ export interface TransactOptions extends KeyOptions, RetryOptions {
   readonly valueBytesMax: number
   /** In a full bucket: the one key that may be new. It may take what the other writes free and `extraBytes` more. */
   readonly exempt?: { readonly key: string; readonly extraBytes: number } | undefined
+  /** At the bucket's ceiling: the keys whose lock is refused if it would create their register. */
+  readonly storedOnly?: ReadonlySet<string> | undefined
 }
 
 export function mayWrite({

@@ -177,13 +177,14 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     const { steps, token, ageMs, locking } = command
     const [step] = steps
     if (step === undefined) return []
+    // At its ceiling a bucket takes no new register, which a lock or a remembered result would need.
+    const needsRegister = locking !== undefined || (token !== null && step.op !== 'clear')
+    if (needsRegister && base === null && command.isBucketFull && !command.growthBytesMax) return 'bucket-full'
     if (locking !== undefined) return applyToLock(command, locking, step)
     if (hidesValue(lock)) return 'locked'
     if (token === null) return applySteps(command, step)
     const earlier = window.find(token, cell.revision)
     if (earlier !== null) return earlier === 'mismatch' ? earlier : [replayed(earlier, step, cell)]
-    // At its ceiling a bucket takes no new register, and remembering a result would need one.
-    if (base === null && command.isBucketFull && !command.growthBytesMax && step.op !== 'clear') return 'bucket-full'
     const results = window.covers(token, ageMs) ? applySteps(command, step) : 'too-old'
     // A full bucket stores nothing, so the same token works once there is room.
     if (results === 'bucket-full') return results

@@ -40,7 +40,7 @@ const QUOTAS = [
   'A quota counts each live key, its values and their `Quorate-Meta-*`. A counter counts as 8 bytes, and a set or map as stored. The size of keys without a reachable replica is estimated.',
   'A full bucket refuses a new key, and a write that adds over 256 bytes to a key, as a sibling or in any other way. Reads, deletes, removals and touches go on, and other writes resume within seconds of deleting values.',
   'A full bucket still takes a value of up to 256 bytes with `Quorate-Exceed-Quota: true`, and a transaction’s record of up to 64 KiB. At its ceiling, which is twice the quota plus 1 MiB, no key may grow, and a record needs a transaction that frees as much.',
-  'The ceiling counts one copy of the records as they are stored, with their overhead. A deleted or expired key counts until it is purged, but at most about 30 seconds beyond the time for which the feed or retries keep it. At the ceiling, a delete or touch of a key without a record is refused if it would leave one.',
+  'The ceiling counts one copy of the records as they are stored, with their overhead. A deleted or expired key counts until it is purged, but at most about 30 seconds beyond the time for which the feed or retries keep it. Remembered deletes and the locks of transactions leave records for absent keys. Once deleted keys take a further quarter above the ceiling, a request that needs such a record is refused.',
   'After a second without writes, a write usually waits one round trip for the bucket’s size, and at most 500 ms.',
   'A standby ignores its quota. With the scope `admin`, the header `Quorate-Exceed-Quota: true` lifts it, as for `quorate restore` and `undo`.',
 ]

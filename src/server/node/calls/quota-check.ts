@@ -2,7 +2,7 @@
 // has the old value, refuses it before anything is stored. A refusal at the replicas would leave writes on a minority, and
 // would stop repair.
 //
-// Only writes make a node measure a bucket (`status/bucket-size.ts`), so an idle one costs nothing. Between two
+// Only writes and transactions make a node measure a bucket (`status/bucket-size.ts`), so an idle one costs nothing. Between two
 // measurements, a node admits only its share of the room that was left, and further writes wait for the next. It counts
 // every write as growth for that, but refuses only on a measured size, so overwrites do not add up to a refusal.
 
@@ -10,10 +10,10 @@ import { storedNameOf } from '../../../core/bucket-generation.ts'
 import { contentBytesOf } from '../../../core/causality/expiry.ts'
 import type { Content } from '../../../core/causality/version.ts'
 import type { ClusterView } from '../../../core/membership/cluster-view.ts'
-import { ceilingOf, SMALL_GROWTH_BYTES } from '../../../core/quota.ts'
+import { ceilingOf, isMarginUsedUp, SMALL_GROWTH_BYTES } from '../../../core/quota.ts'
 import type { BucketRegistry } from '../../../dynamo/cluster/buckets/bucket-registry.ts'
 import { type AnyCall, type Call, singlesOf, sizeOf, withOptions } from '../../../dynamo/coordinator/calls.ts'
-import type { KeyOptions } from '../../../dynamo/coordinator/operations.ts'
+import type { KeyOptions, RetryOptions } from '../../../dynamo/coordinator/operations.ts'
 import type { Storage } from '../../../dynamo/storage/storage.ts'
 import { race, reportIfBug } from '../../../errors.ts'
 import { type KeyOperation, mayWrite, type TransactOptions } from '../../../extensions/atomic/model/operations.ts'
@@ -90,8 +90,8 @@ export class QuotaCheck {
       const bytes = (call.options as KeyOptions).exceedsQuota === 'any' ? 0 : addedBytesOf(call)
       // The items of a large call are judged one by one.
       const isSmall = call.items === undefined || bytes < quotaBytes * (ROOM_FACTOR - 1)
-      if (bytes === 0) admitted.push(this.#withoutGrowth(call, meter, quotaBytes))
-      else if (isSmall && this.#judge(stored, meter, quotaBytes) === 'room') {
+      if (bytes === 0 && this.#admitsWithoutGrowth(call, meter, quotaBytes)) admitted.push(call)
+      else if (bytes > 0 && isSmall && this.#judge(stored, meter, quotaBytes) === 'room') {
         meter.admittedBytes += bytes
         meter.admittedHeldBytes += bytes + sizeOf(call) * OVERHEAD_BYTES
         admitted.push(call)
@@ -102,12 +102,13 @@ export class QuotaCheck {
     if (admitted.length > 0) this.#next.run(admitted)
   }
 
-  /** A delete or a touch never waits for a measurement. But it may leave a record for an absent key, which the ceiling limits. */
-  #withoutGrowth(call: Call, meter: Meter, quotaBytes: number): Call {
-    if (call.method !== 'delete' && call.method !== 'touch') return call
+  /** Whether a call that enlarges no key may start at once. It waits for a measurement only if the margin is used up. */
+  #admitsWithoutGrowth(call: Call, meter: Meter, quotaBytes: number): boolean {
+    if (!mayLeaveRecord(call as AnyCall)) return true
     this.#judge(call.options.bucket, meter, quotaBytes)
+    if (isMarginUsedUp(meter, quotaBytes)) return false
     meter.admittedHeldBytes += (call.options as KeyOptions).key.length + OVERHEAD_BYTES
-    return isAtCeiling(meter, quotaBytes) ? this.#explained(withOptions(call, { growthBytesMax: 0 }), meter) : call
+    return true
   }
 
   /** The same call, whose refusal tells what has filled the bucket up to its ceiling. */
@@ -175,7 +176,7 @@ export class QuotaCheck {
     const mayGrow = !isAtCeiling(meter, quotaBytes)
     if (hasRoom) meter.admittedBytes += bytes
     if (mayGrow) meter.admittedHeldBytes += (hasRoom ? bytes : Math.min(bytes, SMALL_GROWTH_BYTES)) + OVERHEAD_BYTES
-    const limits = hasRoom ? {} : limitsOf(call as AnyCall, mayGrow)
+    const limits = hasRoom ? {} : limitsOf(call as AnyCall, meter, quotaBytes)
     const limited = withOptions(call, { ...limits, timeoutMs: Math.max(1, Math.floor(timeoutMs - waitedMs())) })
     this.#next.run([mayGrow ? limited : this.#explained(limited, meter)])
   }
@@ -194,13 +195,31 @@ function isFull(meter: Meter, quotaBytes: number): boolean {
   return meter.bytes >= quotaBytes || isAtCeiling(meter, quotaBytes)
 }
 
-/** The options with which a write runs in a full bucket. */
-function limitsOf(call: AnyCall, mayGrow: boolean): Partial<TransactOptions> {
-  if (mayGrow && isSmallExcess(call)) return {}
+/** The options with which a call runs in a full bucket. */
+function limitsOf(call: AnyCall, meter: Meter, quotaBytes: number): Partial<TransactOptions> {
+  const mayGrow = !isAtCeiling(meter, quotaBytes)
+  const hasMargin = !isMarginUsedUp(meter, quotaBytes)
+  if ((mayGrow && isSmallExcess(call)) || (hasMargin && addedBytesOf(call) === 0)) return {}
   const growthBytesMax = mayGrow ? SMALL_GROWTH_BYTES : 0
-  const record = call.method === 'transact' && call.options.ops.find(({ op, key }) => op === 'put' && isRecordKey(key))
-  if (!record) return { growthBytesMax }
-  return { growthBytesMax, exempt: { key: record.key, extraBytes: mayGrow ? RECORD_BYTES_MAX : 0 } }
+  if (call.method !== 'transact') return { growthBytesMax }
+  const { keys, ops } = call.options
+  const record = ops.find(({ op, key }) => op === 'put' && isRecordKey(key))
+  const exempt = record && { key: record.key, extraBytes: mayGrow ? RECORD_BYTES_MAX : 0 }
+  if (mayGrow) return { growthBytesMax, exempt }
+  // A transaction that adds a key is refused anyway, so it leaves the margin to those that can commit.
+  const written = ops.filter((op) => storesValue(op) && op.key !== exempt?.key).map(({ key }) => key)
+  return { growthBytesMax, exempt, storedOnly: new Set(hasMargin ? written : keys) }
+}
+
+/** Whether a call that stores no value may leave a record for an absent key. Even a read-only transaction may lock it. */
+function mayLeaveRecord({ method, options }: AnyCall): boolean {
+  if ((options as KeyOptions).exceedsQuota === 'any') return false
+  return (
+    method === 'delete' ||
+    method === 'touch' ||
+    method === 'transact' ||
+    (options as RetryOptions).idempotencyKey !== undefined
+  )
 }
 
 /** Whether the write may exceed the quota with its value, which is small. Only its engine knows that of a set or map. */
