@@ -470,12 +470,12 @@ groups:
           manual: docs/operations/monitoring.md#findings
       - alert: QuorateBucketNearQuota
         expr: >-
-          max by (bucket) (quorate_bucket_quota_used_ratio) >= 0.8
+          max by (bucket) (quorate_bucket_ceiling_used_ratio > quorate_bucket_quota_used_ratio or quorate_bucket_quota_used_ratio) >= 0.8
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: 'The bucket {{ $labels.bucket }} has used {{ $value | humanizePercentage }} of its quota, beyond which writes are refused'
-          do: 'Have its tenant delete keys, or raise the quota with quorate bucket NAME quotaBytes=SIZE.'
+          summary: 'The bucket {{ $labels.bucket }} has used {{ $value | humanizePercentage }} of its quota or ceiling, beyond which writes are refused'
+          do: 'Have its tenant delete keys, or raise the quota with quorate bucket NAME quotaBytes=SIZE. If deleted keys take the room, shorten changesSeconds.'
           manual: docs/operations/monitoring.md#a-bucket-near-its-quota
       - alert: QuorateCertificateExpiring
         expr: >-

@@ -514,12 +514,16 @@ tests:
               do: Run quorate cluster to see which members differ, and give all of them the same auth file.
               manual: docs/operations/monitoring.md#findings
 
-  - name: two nodes see one bucket at four fifths of its quota, and another just below
+  - name: two nodes see one bucket at four fifths of its quota, another at its ceiling, and a third just below both
     interval: 1m
     input_series:
       - { series: 'quorate_bucket_quota_used_ratio{instance="a", bucket="acme"}', values: 0.8x10 }
       - { series: 'quorate_bucket_quota_used_ratio{instance="b", bucket="acme"}', values: 0.8x10 }
       - { series: 'quorate_bucket_quota_used_ratio{instance="a", bucket="other"}', values: 0.79x10 }
+      - { series: 'quorate_bucket_ceiling_used_ratio{instance="a", bucket="acme"}', values: 0.4x10 }
+      - { series: 'quorate_bucket_ceiling_used_ratio{instance="a", bucket="other"}', values: 0.79x10 }
+      - { series: 'quorate_bucket_quota_used_ratio{instance="a", bucket="queue"}', values: 0x10 }
+      - { series: 'quorate_bucket_ceiling_used_ratio{instance="a", bucket="queue"}', values: 1x10 }
     alert_rule_test:
       - { alertname: QuorateBucketNearQuota, eval_time: 4m }
       - alertname: QuorateBucketNearQuota
@@ -527,8 +531,13 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, bucket: acme }
             exp_annotations:
-              summary: The bucket acme has used 80% of its quota, beyond which writes are refused
-              do: Have its tenant delete keys, or raise the quota with quorate bucket NAME quotaBytes=SIZE.
+              summary: The bucket acme has used 80% of its quota or ceiling, beyond which writes are refused
+              do: &quota Have its tenant delete keys, or raise the quota with quorate bucket NAME quotaBytes=SIZE. If deleted keys take the room, shorten changesSeconds.
+              manual: docs/operations/monitoring.md#a-bucket-near-its-quota
+          - exp_labels: { severity: ticket, bucket: queue }
+            exp_annotations:
+              summary: The bucket queue has used 100% of its quota or ceiling, beyond which writes are refused
+              do: *quota
               manual: docs/operations/monitoring.md#a-bucket-near-its-quota
 
   - name: one clock is 300 ms off and another 200 ms

@@ -1,5 +1,6 @@
 // The lasting reasons for which the node refuses writes to a bucket, and how the bucket's page marks them.
 
+import type { BucketSize } from '../../../support/schemas/status.ts'
 import { ApiError } from '../api/http.ts'
 import type { Settings } from '../api/types.ts'
 import { FAIL_OVER, RAISE_QUOTA } from '../ui/advice.ts'
@@ -15,10 +16,11 @@ export function isObstacle(error: unknown): error is ApiError {
   return error instanceof ApiError && OBSTACLES.some((code) => code === error.code)
 }
 
-/** `bytes` is the bucket's size. A standby ignores its quota. */
-export function bucketObstacleOf({ standby, quotaBytes }: Settings, bytes: number): Obstacle {
+/** A standby ignores its quota. */
+export function bucketObstacleOf({ standby, quotaBytes }: Settings, size: BucketSize | undefined): Obstacle {
   if (standby) return 'standby'
-  return quotaBytes && bytes >= quotaBytes ? 'bucket-full' : 'none'
+  const isAtCeiling = (size?.heldBytes ?? 0) >= (size?.ceilingBytes ?? Infinity)
+  return quotaBytes && ((size?.bytes ?? 0) >= quotaBytes || isAtCeiling) ? 'bucket-full' : 'none'
 }
 
 export function ObstacleTag({ obstacle }: { obstacle: Obstacle }) {
@@ -26,8 +28,13 @@ export function ObstacleTag({ obstacle }: { obstacle: Obstacle }) {
   return <span class="tag obstacle">{obstacle === 'standby' ? 'Standby' : 'Full'}</span>
 }
 
-export function ObstacleNotice(props: { obstacle: Obstacle; settings: Settings; bytes: number; isAdmin: boolean }) {
-  const { obstacle, settings, bytes, isAdmin } = props
+export function ObstacleNotice(props: {
+  obstacle: Obstacle
+  settings: Settings
+  size: BucketSize | undefined
+  isAdmin: boolean
+}) {
+  const { obstacle, settings, size, isAdmin } = props
   const asked = isAdmin ? '' : 'ask an administrator to '
   if (obstacle === 'standby')
     return (
@@ -37,11 +44,15 @@ export function ObstacleNotice(props: { obstacle: Obstacle; settings: Settings; 
       </Notice>
     )
   if (obstacle !== 'bucket-full') return null
-  const use = `It holds about ${formatBytes(bytes)}, and its quota is ${formatBytes(settings.quotaBytes ?? 0)}.`
+  const quotaBytes = settings.quotaBytes ?? 0
+  const bytes = size?.bytes ?? 0
+  const use =
+    bytes < quotaBytes
+      ? `With its deleted keys and overhead it takes about ${formatBytes(size?.heldBytes ?? 0)}, and its quota allows ${formatBytes(size?.ceilingBytes ?? 0)} for that. Wait for deleted keys to be purged, delete others`
+      : `It holds about ${formatBytes(bytes)}, and its quota is ${formatBytes(quotaBytes)}. Delete keys`
   return (
     <Notice tone="warn">
-      <strong>This bucket is full, so writes that add data are refused.</strong>{' '}
-      {`${use} Delete keys, or ${asked}${RAISE_QUOTA}.`}
+      <strong>This bucket is full, so writes that add data are refused.</strong> {`${use}, or ${asked}${RAISE_QUOTA}.`}
     </Notice>
   )
 }
