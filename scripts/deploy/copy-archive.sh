@@ -5,8 +5,9 @@
 #   copy-archive.sh fetch DIRECTORY   downloads the copy, for `quorate restore DIRECTORY`
 #
 # `rclone sync` would pass on the loss of the directory, and deleting by age would empty the copy of an archive that has stalled.
-# So a file is sent once and never replaced, and the copy's age is counted in days that have a full backup. A point's description
-# arrives after all files that the point needs, and leaves before them. Each described point thus restores, wherever a run stops.
+# So a file is sent once and never replaced, and the copy's age is counted in days that have a full backup. Old points go only
+# after a new one has arrived that lacks no key or bucket. A point's description arrives after all files that the point needs,
+# and leaves before them. Each described point thus restores, wherever a run stops.
 set -eu
 export LC_ALL=C
 usage='usage: copy-archive.sh send|fetch DIRECTORY'
