@@ -8,6 +8,8 @@ import xxhash from 'xxhash-wasm'
 import type { Fields } from '../operations.ts'
 
 export class ClientRing {
+  /** By member, the number of partitions of which it is a primary replica. Members without any are left out. */
+  readonly replicaCounts: ReadonlyMap<string, number>
   readonly #hash: (text: string, seed?: bigint) => bigint
   /** Member names by partition. */
   readonly #lists: readonly (readonly string[])[]
@@ -17,6 +19,9 @@ export class ClientRing {
     this.#hash = hash
     this.#lists = lists
     this.#shift = BigInt(64 - Math.log2(lists.length))
+    const counts = new Map<string, number>()
+    for (const name of lists.flat()) counts.set(name, (counts.get(name) ?? 0) + 1)
+    this.replicaCounts = counts
   }
 
   primariesOf(bucket: string, key: string): readonly string[] {

@@ -8,6 +8,7 @@ import { Call, type CallSpec } from '../routing/call.ts'
 import { ContendedKeys } from '../routing/contended-keys.ts'
 import { ContextMemory } from './context-memory.ts'
 import { AuthError, ClosedError, type QuorateError, UnavailableError } from '../errors/errors.ts'
+import type { GatheredRoute } from '../routing/gathering.ts'
 import { HotReads } from '../routing/hot-reads.ts'
 import { type HttpRequest, type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import { CallQueues } from './call-queues.ts'
@@ -20,6 +21,7 @@ import { lacksToken } from '../requests/token-source.ts'
 import { clock } from '../time.ts'
 import { Topology } from '../routing/topology.ts'
 import type { ClientOptions, Receipt, WaitOptions } from '../api/types.ts'
+import { ValueSizes } from '../routing/value-sizes.ts'
 import { Warnings } from '../warnings.ts'
 import { followsMode, type GuardDeps, LEASE_PATIENCE_MS, learn, WriteGuard } from '../retries/write-guard.ts'
 import { WriteNumbers } from '../retries/write-numbers.ts'
@@ -52,6 +54,7 @@ export class Session {
   readonly #guardDeps: GuardDeps
   readonly #hotReads = new HotReads()
   readonly #contendedKeys = new ContendedKeys()
+  readonly #valueSizes = new ValueSizes()
   #calls = 0
   #isContinuing = false
   #onIdle: (() => void) | null = null
@@ -146,7 +149,9 @@ export class Session {
     try {
       for (let at = 0; at < inputs.length; at += GROUP_SIZE) {
         this.#isContinuing = wasOpen
-        const started = inputs.slice(at, at + GROUP_SIZE).map(run)
+        const group = inputs.slice(at, at + GROUP_SIZE)
+        this.topology.gathering.expect(group.length)
+        const started = group.map(run)
         this.#isContinuing = false
         for (const settled of await Promise.allSettled(started)) {
           if (settled.status === 'rejected') throw settled.reason
@@ -176,6 +181,8 @@ export class Session {
     const guard = op === 'get' ? null : new WriteGuard(this.#guardDeps, operation)
     const isConditional = hasCondition(operation)
     const joins = mayJoin(operation, settings) && !(isConditional && this.#contendedKeys.has(operation, clock.now()))
+    const gathers = joins && !stays ? this.#valueSizes.gatheringOf(operation) : undefined
+    const route: GatheredRoute = { bucket, key, n: settings?.n, joins, stays, gathers }
     const leaseReads: Promise<Result>[] | null = op === 'get' && operation.leaseMs !== undefined ? [] : null
     const send: Request<Success>['send'] = (endpoint, timeoutMs, attempts) => {
       const next = guard?.nextAttempt(attempts.isInDoubt, timeoutMs, clock.now()) ?? operation
@@ -185,7 +192,7 @@ export class Session {
       return sent
     }
     const request: Request<Success> = {
-      route: isHot ? null : { bucket, key, n: settings?.n, joins, stays },
+      route: isHot ? null : route,
       isWrite: op !== 'get',
       isHedged: !stays,
       patienceMs: leaseReads === null ? 0 : LEASE_PATIENCE_MS,
@@ -213,6 +220,7 @@ export class Session {
       if (leaseReads !== null) for (const sent of leaseReads) void this.#releaseUnused(operation, sent, result)
     }
     if (isConditional) this.#noteCondition(operation, result.receipt)
+    this.#valueSizes.note(operation, result)
     const isAtomic = isLinearizable(result)
     if (isAtomic) this.warnings.checkAtomicWrite(operation)
     this.settings.noteAtomic(bucket, isAtomic)
