@@ -97,6 +97,7 @@ export const SCRIPTS_THAT_RUN_TESTS: readonly string[] = [
 ]
 
 const BUCKET_SETTINGS = 'src/core/membership/bucket-settings.ts'
+const KEY_ORDER = 'src/core/key-order.ts'
 const LOWER = ['protocol', 'loop-slice', 'ports', 'core']
 const BELOW_EXTENSIONS = ['models', 'coordinator', ...LOWER]
 const ENGINE = [
@@ -198,13 +199,13 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   testing: { values: ['cli', 'client'], packages: [] },
   client: {
     values: ['message-pack', 'duration', 'key-options', 'prefix-scope', 'narrowed-context', 'silence'],
-    files: [BUCKET_SETTINGS],
+    files: [BUCKET_SETTINGS, KEY_ORDER],
     packages: ['msgpackr', 'xxhash-wasm'],
   },
   console: {
     values: ['key-options'],
     types: ['schemas', 'client'],
-    files: [BUCKET_SETTINGS, 'src/core/membership/setting-texts.ts', 'src/support/config/units.ts'],
+    files: [BUCKET_SETTINGS, KEY_ORDER, 'src/core/membership/setting-texts.ts', 'src/support/config/units.ts'],
     packages: ['preact', 'uplot', 'structured-headers'],
     nodeModules: false,
   },

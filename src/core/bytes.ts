@@ -51,13 +51,6 @@ export function inPlace(bytes: Uint8Array): Uint8Array | Split {
   return bytes.length < TAIL_BYTES_MIN ? bytes : new Split(NO_HEAD, bytes)
 }
 
-/** Orders text as its UTF-8 bytes. JavaScript's own comparison puts surrogate pairs below U+E000 to U+FFFF. */
-export function compareUtf8(a: string, b: string): number {
-  for (let at = 0; at < a.length && at < b.length; at++)
-    if (a.charCodeAt(at) !== b.charCodeAt(at)) return (a.codePointAt(at) as number) - (b.codePointAt(at) as number)
-  return a.length - b.length
-}
-
 /** Returns contiguous bytes, copying only if given a `Split`. */
 export function whole(bytes: Buffer | Split): Buffer
 export function whole(bytes: Uint8Array | Split): Uint8Array

@@ -23,6 +23,8 @@ export async function probeFollowing(probe: NodeProbe, node: NodeProcess): Promi
   await put('put with another expected mode', 'a', { 'quorate-expect-conflict': 'atomic' })
   await probe.get(`${KEYS}?order=desc&start=a&end=c&limit=1&values=true`)
   await probe.get('/v1/kv/lww?order=asc')
+  await probe.get(`${KEYS}?delimiter=a&values=true`)
+  await probe.get('/v1/kv/lww?delimiter=/')
 
   const { etag = '' } = (await probe.get(`${KEYS}/a/watch?after=none`)).headers
   await probe.request('watch an unchanged key', `GET ${KEYS}/a/watch?wait=100ms`, {

@@ -22,7 +22,7 @@ export const CLIENT_OPTIONS: readonly string[] = [
 ]
 
 const CLIENT_PORT_DEFAULT = 7480
-const NAME_BYTES_MAX = { bucket: 255, key: 1024, prefix: 1024, start: 1024, end: 1024 }
+const NAME_BYTES_MAX = { bucket: 255, key: 1024, prefix: 1024, start: 1024, end: 1024, delimiter: 1024 }
 /** The longest delay of a Node timer. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 

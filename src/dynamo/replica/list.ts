@@ -2,13 +2,14 @@
 // the coordinator can tell whether the replicas agree. The scan passes over other buckets in the index, tests
 // the prefix on raw bytes, and yields to the event loop. An ordered bucket's index serves ranges in key order, and
 // finds the keys of a rare prefix. On request, a count for each partition takes the place of its keys, or the
-// keys come with their values (`scan-lines.ts`).
+// keys come with their values (`scan-lines.ts`), or a folder is listed only up to its first live key.
 //
 // Invariant: the member table and the bucket's settings were those of the request throughout the scan. Otherwise a
 // partition may have been dropped meanwhile, or the keys may be in other partitions, and either would look empty.
 
 import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
+import { folderOf } from '../../core/key-order.ts'
 import { hash64FromHex, hexOf } from '../../core/hash64.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
@@ -30,7 +31,7 @@ import {
   type RecordTest,
   type ScanPosition,
 } from '../storage/memtable/memtable.ts'
-import type { SortedKeys } from '../storage/memtable/sorted-keys.ts'
+import type { KeyIterator, SortedKeys } from '../storage/memtable/sorted-keys.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import { KeyCounter } from './key-counter.ts'
 import type { KeyIndexes } from './key-indexes.ts'
@@ -252,7 +253,7 @@ function keysIn(
   { start, end, isDescending }: KeyRange,
   after: string,
   omitsDeleted = false,
-): IteratorObject<string> {
+): KeyIterator {
   // The greatest of the lower bounds is inclusive, and the least of the upper bounds is exclusive.
   const lower = [Buffer.from(prefix), Buffer.from(start)]
   const upper = [Buffer.concat([Buffer.from(prefix), ABOVE_ALL])]
@@ -262,6 +263,11 @@ function keysIn(
   const from = lower.reduce((a, b) => (a.compare(b) >= 0 ? a : b))
   const to = upper.reduce((a, b) => (a.compare(b) <= 0 ? a : b))
   return index.range(from, to, isDescending, omitsDeleted)
+}
+
+/** The bound at which a range leaves a folder. */
+function boundOf(folder: string, { isDescending }: KeyRange): Buffer {
+  return isDescending ? Buffer.from(folder) : Buffer.concat([Buffer.from(folder), ABOVE_ALL])
 }
 
 /** Lists a range of an ordered bucket. If the bucket's index is being built, waits for it while the budget lasts. */
@@ -286,7 +292,7 @@ async function listRange(deps: ListDeps, request: ScanRequest, range: KeyRange, 
 /** Reads one page in key order. The index has the keys of all partitions, so those of the others are passed over. */
 function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, index: SortedKeys): ScanReply {
   const { memtable, bootstrap, service, clusterView, hybrid, clock } = deps
-  const { bucket, prefix, after, limit } = request
+  const { bucket, prefix, after, limit, folders } = request
   const { ring, settingsOf } = clusterView()
   const { settings } = settingsOf(bucket)
   const nowMs = msFromHybrid(hybrid.read(clock.now()))
@@ -296,26 +302,46 @@ function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, inde
   const wanted = leavesOut ? partitions.filter((partition) => !bootstrap.isBootstrapping(partition)) : partitions
   const resyncing = settings.durability === 'memory' ? wanted.filter((id) => service.isResyncing(id, settings)) : []
 
-  const candidates = wanted.length === 0 ? [] : keysIn(index, prefix, range, after?.key ?? '', request.omitsDeleted)
+  if (wanted.length === 0) return { type: 'scan', keys: [], end: null, bootstrapping, resyncing }
+
+  const grouping = { prefix, delimiter: folders?.delimiter }
+  const candidates = keysIn(index, prefix, range, after?.key ?? '', request.omitsDeleted)
+  let next = candidates.next().value
   const keys: ListedKey[] = []
+  const skips: string[] = []
   let end: ListPosition | null = null
-  let examined = 0
+  let keyCount = 0
+  let folderCount = 0
   let lastExamined = ''
-  for (const key of candidates) {
-    const isPageFull = keys.length >= Math.max(1, limit)
-    if (isPageFull || examined === INDEXED_KEYS_MAX) {
+  for (let examined = 0; next !== undefined; examined++) {
+    const isPageFull = keyCount >= limit || keyCount + folderCount >= (folders?.limit ?? Infinity)
+    if ((isPageFull && examined > 0) || examined === INDEXED_KEYS_MAX) {
       end = { hash: hexOf(keyHash(bucket, lastExamined)), key: lastExamined }
       break
     }
-    examined++
+    const key = next
+    next = candidates.next().value
     lastExamined = key
     const partition = ring.partitionIdOf(bucket, key, settings.n)
-    if (!includesPartition(wanted, partitionOf(partition))) continue
+    const isWanted = includesPartition(wanted, partitionOf(partition))
+    const folder = folderOf(key, grouping)
+    // A live key of any partition ends its folder. The search for a wanted one would take longer in a larger folder.
+    if (!isWanted && folder === null) continue
     const entry = memtable.peek(partition, bucket, key)
     const listed = entry && listedKeyOfEntry(deps.formats, entry, nowMs)
-    if (listed) keys.push(listed)
+    if (!listed) continue
+    if (isWanted) keys.push(listed)
+    if (folder === null || listed.live !== true) {
+      if (isWanted) keyCount++
+      continue
+    }
+    folderCount++
+    if (next?.startsWith(folder)) {
+      skips.push(key)
+      next = candidates.next(boundOf(folder, range)).value
+    }
   }
-  return { type: 'scan', keys, end, bootstrapping, resyncing }
+  return { type: 'scan', keys, end, bootstrapping, resyncing, ...(skips.length > 0 && { skips }) }
 }
 
 export function refusalOf(

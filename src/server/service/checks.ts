@@ -57,6 +57,10 @@ export function checkBound(which: 'start' | 'end', bound: string): Rejected | nu
   return checkText(`range's ${which}`, bound, KEY_BYTES_MAX)
 }
 
+export function checkDelimiter(delimiter: string): Rejected | null {
+  return checkText('delimiter', delimiter, KEY_BYTES_MAX)
+}
+
 /** Checks the elements of a set, or the field names of a map. */
 export function checkElements(names: readonly string[]): Rejected | null {
   for (const name of names) {

@@ -100,14 +100,16 @@ function countRead({ load, rate, pass }: Account, units: number, bytes: number):
   rate?.charge(cost, pass, isLargeSize(units, bytes), true)
 }
 
-function countPage(account: Account, { keys, counted = 0, found = [], agreed = [], exported }: Page): void {
+/** A page with folders costs the keys that were examined for it, which may be more than it has. */
+function countPage(account: Account, page: Page): void {
+  const { keys, examined = keys.length, counted = 0, found = [], agreed = [], exported } = page
   let bytes = 0
   for (const key of keys) bytes += key.length
   for (const { versions } of found) bytes += bytesOf(versions)
   const read = agreed.filter((one) => one?.type === 'found')
   for (const { versions } of read) bytes += bytesOf(versions)
   for (const line of exported?.lines ?? []) bytes += line?.text.length ?? 0
-  countRead(account, keys.length + counted + found.length + read.length, bytes)
+  countRead(account, examined + counted + found.length + read.length, bytes)
 }
 
 /** The size of the values that these parts carry. */

@@ -33,6 +33,7 @@ import type { AccessControl } from './access-control.ts'
 import {
   applyDeadline,
   checkBound,
+  checkDelimiter,
   checkBudget,
   checkContent,
   checkElements,
@@ -106,11 +107,11 @@ const CONDITIONAL_LEASE_WRITE = rejected(
 )
 const NOT_WITH_LINES = rejected(
   'bad-option',
-  'lines are listed in the order of the keys’ hashes and with a quorum, so they take no order, start, end or salvage',
+  'lines are listed in the order of the keys’ hashes and with a quorum, so they take no order, start, end, delimiter or salvage',
 )
 const NOT_WITH_SNAPSHOT = rejected(
   'bad-option',
-  'a snapshot is listed in the order of the keys’ hashes, so it takes no order, start, end or salvage',
+  'a snapshot is listed in the order of the keys’ hashes, so it takes no order, start, end, delimiter or salvage',
 )
 const NO_TTL = rejected('bad-option', 'a touch needs a TTL: the new time to live, or none to remove the expiry')
 const NOTHING_TO_KEEP = rejected(
@@ -342,13 +343,14 @@ function readResult(outcome: GetOutcome, request: KeyRequest, deps: MethodDeps):
 
 function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | ListResult {
   const { bucket, prefix = '', limit = LIST_LIMIT_DEFAULT, cursor = '', timeoutMs = OPERATION_TIMEOUT_MS } = request
-  const { start = '', end = '', order = start || end ? 'asc' : undefined } = request
+  const { start = '', end = '', delimiter = '', order = start || end || delimiter ? 'asc' : undefined } = request
   const rejection =
     checkNames(bucket) ??
     checkReady(node) ??
     checkPrefix(prefix) ??
     checkBound('start', start) ??
     checkBound('end', end) ??
+    checkDelimiter(delimiter) ??
     checkRange('the limit', limit, request.lines ? PAGE_OF_LINES_KEYS_MAX : LIST_LIMIT_MAX) ??
     checkTimeout(timeoutMs)
   if (rejection !== null) return rejection
@@ -360,6 +362,7 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
   if (order !== undefined) options.order = order
   if (start !== '') options.start = start
   if (end !== '') options.end = end
+  if (delimiter !== '') options.delimiter = delimiter
   if (typeof request.trace === 'string') options.trace = request.trace
   for (const name of LISTING_OPTIONS)
     if (request[name] !== undefined && request[name] !== false) Reflect.set(options, name, request[name])

@@ -211,11 +211,13 @@ export const LISTING_OPTIONS = [
 export interface ListRequest extends BucketRequest, HandedDown<ListOptions, (typeof LISTING_OPTIONS)[number]> {
   readonly trace?: string | null | undefined
   readonly prefix?: string | undefined
-  /** Undefined means hash order, or `asc` if there is a `start` or an `end`. */
+  /** Undefined means hash order, or `asc` if there is a `start`, an `end` or a `delimiter`. */
   readonly order?: 'asc' | 'desc' | undefined
   /** The range includes `start` and excludes `end`, in both directions. Undefined or empty leaves that side open. */
   readonly start?: string | undefined
   readonly end?: string | undefined
+  /** Undefined or empty lists every key as itself. */
+  readonly delimiter?: string | undefined
   readonly limit?: number | undefined
   /** From the previous page. Undefined or empty starts at the beginning. */
   readonly cursor?: string | undefined

@@ -7,6 +7,7 @@ import { gzipSync } from 'node:zlib'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, assert, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../../scripts/harness/chromium.ts'
+import { HANG_MS } from '../../../scripts/harness/waiting.ts'
 import { formatAuthFile, hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { IS_RELEASE } from '../../suites.ts'
@@ -95,6 +96,38 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), () => {
     await browser?.close()
     await cluster?.stop()
     rmSync(folder, { recursive: true, force: true })
+  })
+
+  test('an ordered bucket is browsed by its slashes', async () => {
+    await configure('tree', { conflict: 'lww', ordered: true })
+    const keys = ['<img src=x>\n/1', 'acme/', 'acme/notes/2027/plan', 'acme/notes/todo', 'acme/readme', 'm', 'zeta/1']
+    for (const key of keys) await api('PUT', pathOf('tree', key), `value of ${key}`)
+    const list = page.getByRole('region', { name: 'Keys', exact: true })
+    const follow = (name: string) => list.getByRole('link', { name, exact: true }).click()
+    const lists = (...names: string[]) =>
+      expect.poll(() => list.getByRole('listitem').allTextContents(), { timeout: HANG_MS }).toEqual(names)
+    await open('tree')
+    await lists('<img src=x>\\n/', 'acme/', 'm', 'zeta/')
+    await shows(page, '1 key and 3 folders')
+    await follow('acme/')
+    await lists('acme/', 'notes/', 'readme')
+    await follow('notes/')
+    await lists('2027/', 'todo')
+    await page.goBack()
+    await lists('acme/', 'notes/', 'readme')
+    await list.getByText('Descending').click()
+    await lists('readme', 'notes/', 'acme/')
+    await follow('Top')
+    await lists('zeta/', 'm', 'acme/', '<img src=x>\\n/')
+    await page.getByLabel('Key prefix').fill('acme/notes/t')
+    await lists('todo')
+    await follow('todo')
+    await shows(page, 'value of acme/notes/todo')
+    await lists('todo')
+    await page.reload()
+    await lists('2027/', 'todo')
+    await follow('acme/')
+    await lists('acme/', 'notes/', 'readme')
   })
 
   test('the keys with a prefix are counted, and deleted once that is confirmed', async () => {

@@ -3,7 +3,7 @@
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { keyOf } from '../../../scripts/harness/load/key-space.ts'
-import { compareUtf8 } from '../../../src/core/bytes.ts'
+import { compareUtf8 } from '../../../src/core/key-order.ts'
 import { SortedKeys } from '../../../src/dynamo/storage/memtable/sorted-keys.ts'
 
 const text = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'é', '\uffff', '😀'), maxLength: 4 })
@@ -53,6 +53,38 @@ test('a range without deleted keys matches a sorted list, while runs of keys are
         }
       }
     }),
+  )
+})
+
+test('a range that skips ahead matches a sorted list, within a page and across pages', async () => {
+  const keyAt = (at: number): Buffer => Buffer.from(String(at).padStart(3, '0').padEnd(500, 'x'))
+  const place = fc.nat(150)
+  const skips = fc.array(fc.constantFrom(0, 1, 2, 5, 40), { minLength: 1 })
+  await fc.assert(
+    fc.property(
+      fc.uniqueArray(place, { minLength: 60 }),
+      place,
+      place,
+      skips,
+      fc.boolean(),
+      (stored, a, b, lengths, isDescending) => {
+        const keys = new SortedKeys()
+        for (const at of stored) keys.add(keyAt(at))
+        let [from, to] = [Math.min(a, b), Math.max(a, b)]
+        const range = keys.range(keyAt(from), keyAt(to), isDescending)
+        let found = range.next().value
+        for (let step = 0; ; step++) {
+          const left = stored.filter((at) => at >= from && at < to)
+          if (left.length === 0) return found === undefined
+          const next = isDescending ? Math.max(...left) : Math.min(...left)
+          expect(found).toBe(String(keyAt(next)))
+          const length = lengths[step % lengths.length]!
+          if (isDescending) to = Math.max(0, next - length)
+          else from = next + 1 + length
+          found = range.next(length === 0 ? undefined : keyAt(isDescending ? to : from)).value
+        }
+      },
+    ),
   )
 })
 

@@ -83,3 +83,35 @@ test('a node without room for the first item answers 429', async () => {
   const answer = await list()
   expect([answer.statusCode, answer.headers['retry-after']]).toEqual([429, '1'])
 })
+
+const order = () => app.inject({ method: 'PUT', url: '/v1/buckets/b', payload: { conflict: 'lww', ordered: true } })
+
+test('a page that ends early has only the prefixes before its cursor', async () => {
+  await order()
+  for (const key of ['a%2F1', 'c%2F1', 'e%2F1', 'g%2F1']) await put(key, 'small')
+  // A control character takes six bytes in JSON, so each of these fills a page.
+  for (const key of ['b', 'd', 'f']) await put(key, '\x01'.repeat(900_000))
+  const pages: unknown[] = []
+  for (let cursor: string | null = ''; cursor !== null;) {
+    const answer = await app.inject(`/v1/kv/b?values=true&delimiter=/&cursor=${cursor}`)
+    const page: Page & { prefixes: string[] } = answer.json()
+    expect(page.items.map(({ key }) => key)).toEqual(page.keys)
+    pages.push([...page.keys, ...page.prefixes].sort().join(' '))
+    cursor = page.cursor
+  }
+  expect(pages).toEqual(['a/ b c/', 'd e/', 'f g/'])
+})
+
+test('a delimiter has a limit, binds its cursors, and is refused where an order is', async () => {
+  await order()
+  for (const key of ['a%2F1', 'b']) await put(key, 'v')
+  const ask = async (query: string) => (await app.inject(`/v1/kv/b?${query}`)).json<Record<string, string>>()
+  expect(await ask('delimiter=-')).toEqual({ keys: ['a/1', 'b'], prefixes: [], cursor: null, more: false })
+  expect(await ask('delimiter=&order=asc')).toEqual({ keys: ['a/1', 'b'], cursor: null, more: false })
+  expect(await ask(`delimiter=${'x'.repeat(1025)}`)).toMatchObject({ code: 'key-too-long' })
+  const { cursor } = await ask('delimiter=/&limit=1')
+  for (const other of ['order=asc', 'delimiter=-'])
+    expect(await ask(`${other}&cursor=${cursor}`)).toMatchObject({ code: 'bad-cursor' })
+  for (const other of ['lines=true', 'snapshot=x'])
+    expect((await ask(`delimiter=/&${other}`))['detail']).toMatch(/no order, start, end, delimiter/)
+})

@@ -210,6 +210,21 @@ test.each(['', '&values=true'])(
   },
 )
 
+test('a page of folders is built in slices, and costs the keys that were examined for it', async () => {
+  const { ask, node, rate } = await serve()
+  await node.putBucket('b', { ordered: true })
+  const keys = Array.from({ length: 100 }, (_, at) => [`k${at}`, `k${at}/1`, `k${at}/2`, `gone/${at}`]).flat()
+  const batch = (ops: object[]) => ask('ops', 'POST', 'batch', { ops })
+  await batch(keys.map((key) => ({ op: 'put', bucket: 'b', key, text: 'v' })))
+  await batch(keys.filter((key) => key.startsWith('gone/')).map((key) => ({ op: 'delete', bucket: 'b', key })))
+  const charge = vi.spyOn(rate, 'charge')
+  const path = 'kv/b?delimiter=/&limit=1000'
+  const page = (await ask('tenant', 'GET', path)).json()
+  expect(page).toEqual((await ask('ops', 'GET', path)).json())
+  expect(page).toMatchObject({ keys: { length: 100 }, prefixes: { length: 100 } })
+  expect(charge.mock.calls.reduce((sum, [cost]) => sum + cost, 0)).toBeGreaterThanOrEqual(300)
+})
+
 test('concurrent large listings and feed pages do not pass together, and small listings are not refused', async () => {
   const { ask, puts, pay, loop, rate } = await serve()
   // No deposit lapses and no wait ends, however long a listing takes.

@@ -227,6 +227,28 @@ it('keys follows the cursor to the end, and stops at the limit', async () => {
   expect(limited.stderr).toContain('c1')
 })
 
+it('keys prints keys and prefixes in the order of their bytes, and counts both towards the limit', async () => {
+  reply = () => ({
+    status: 200,
+    body: { keys: ['\u{10000}', 'a'], prefixes: ['\uffff/', '\x1b/'], cursor: 'c1', more: true },
+  })
+  const flags = ['keys', 'b', '--delimiter', '/', '--order', 'desc', '--limit', '4']
+  const piped = await cli(...flags)
+  expect(piped).toMatchObject({
+    stdout: '\u{10000}\n\uffff/\na\n\x1b/\n',
+    stderr: saying('2 keys and 2 folders; there'),
+  })
+  expect(node.seen.map(({ url }) => url)).toEqual(['/v1/kv/b?delimiter=%2F&order=desc&limit=4'])
+  expect((await cli(...flags, '--json')).stdout).toContain('{"key":"a"}\n{"prefix":"\\u001b/"}\n')
+  expect((await runCli([...flags, '--url', node.url], { terminal: true })).stdout).not.toContain('\x1b/')
+})
+
+it('keys fails if the node ignores the delimiter', async () => {
+  reply = () => ({ status: 200, body: { keys: ['a/1'], cursor: null, more: false } })
+  const stderr = saying('the node ignores --delimiter')
+  expect(await cli('keys', 'b', '--delimiter', '/')).toEqual({ status: 1, stdout: '', stderr })
+})
+
 it('bucket sets typed properties', async () => {
   reply = () => ({ status: 200, body: { n: 2, conflict: 'lww' } })
   const { status, stdout } = await cli('bucket', 'carts', 'n=2', 'conflict=lww', 'sloppy=false', 'ttlSeconds=null')

@@ -368,9 +368,14 @@ export interface KeysOptions extends Omit<ListOptions, 'onDecodeError'> {
 }
 
 export interface PageOptions extends ListOptions {
-  /** The most entries of the page. Default: 100. */
+  /** The most entries and prefixes of the page together. Default: 100. */
   readonly limit?: number | undefined
-  /** The cursor of the previous page, which had the same prefix, order and range. */
+  /**
+   * Lists an `ordered` bucket as folders: the keys that contain this text after `prefix` are replaced by `prefixes`. It
+   * makes `asc` the default order.
+   */
+  readonly delimiter?: string | undefined
+  /** The cursor of the previous page, which had the same prefix, delimiter, order and range. */
   readonly cursor?: string | null | undefined
 }
 
@@ -542,8 +547,10 @@ export interface ListedEntry<T> extends Omit<Entry<T>, 'value' | 'receipt' | 'et
 }
 
 export interface Page<T> {
-  /** The page's entries. Only the last page may have fewer than `limit`. */
+  /** The page's entries. Only the last page may have fewer entries and prefixes than `limit`. */
   readonly entries: ListedEntry<T>[]
+  /** The beginnings of the keys that `delimiter` has left out, up to and including it. Empty without a delimiter. */
+  readonly prefixes: string[]
   /** The cursor of the next page, valid in any client. Null on the last page, which may be empty. */
   readonly cursor: string | null
 }

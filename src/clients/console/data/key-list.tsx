@@ -1,16 +1,20 @@
-// The keys of a bucket, by prefix. It holds one page at a time, so the size of the bucket does not matter.
+// The keys of a bucket, by prefix, and those of an ordered bucket as folders. It holds one page at a time, so the size of
+// the bucket does not matter.
 
 import { useState } from 'preact/hooks'
+import { namesInOrder } from '../../../core/key-order.ts'
 import { ApiError, request, segment } from '../api/http.ts'
 import type { Mode } from '../api/types.ts'
-import { useDebounced, useLoad } from '../state/hooks.ts'
+import { useDebounced, useLoad, useOnChange } from '../state/hooks.ts'
 import { go, hrefOf } from '../state/route.ts'
 import { Dialog, Form, Segments, TextField } from '../ui/form.tsx'
 import { byName, counted } from '../ui/format.ts'
+import { Icon } from '../ui/icon.tsx'
 import { LinkList } from '../ui/link-list.tsx'
 import { Button, Card, Empty, Failure, ListActions, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { DeletePrefixDialog } from './delete-prefix.tsx'
+import { DELIMITER, enclosingFolder, FolderPath } from './folder-path.tsx'
 import { type Configure, TurnOn } from './turn-on.tsx'
 
 const PAGE_KEYS = 100
@@ -18,14 +22,23 @@ const PAGE_KEYS = 100
 const REQUESTS_MAX = 10
 
 interface Page {
+  /** The keys and the folders, in order. */
   readonly keys: readonly string[]
+  readonly folders: ReadonlySet<string>
   readonly cursor: string | null
   readonly more: boolean
+}
+
+interface NodePage extends Pick<Page, 'cursor' | 'more'> {
+  readonly keys: readonly string[]
+  readonly prefixes?: readonly string[]
 }
 
 interface Props {
   readonly bucket: string
   readonly mode: Mode
+  /** The folder that the address names, or that of the open key. Empty unless the bucket is ordered. */
+  readonly folder: string
   readonly current: string | undefined
   readonly isWritable: boolean
   readonly isOrdered: boolean
@@ -38,9 +51,12 @@ interface Props {
 }
 
 export function KeyList(props: Props) {
-  const { bucket, mode, current, isWritable, isOrdered, configure, writes, resets, onPrefixDeleted } = props
-  const [typed, setTyped] = useState('')
-  const prefix = useDebounced(typed)
+  const { bucket, mode, folder, current, isWritable, isOrdered, configure, writes, resets, onPrefixDeleted } = props
+  const [typed, setTyped] = useState(folder)
+  const settled = useDebounced(typed)
+  const prefix = typed === folder ? folder : settled
+  // To open a key that the typed prefix has found must not change the list.
+  useOnChange(folder, () => enclosingFolder(typed) !== folder && setTyped(folder))
   const [direction, setDirection] = useState<'Ascending' | 'Descending'>('Ascending')
   const order = isOrdered ? (direction === 'Ascending' ? 'asc' : 'desc') : null
   // A cursor belongs to its prefix and order.
@@ -63,11 +79,24 @@ export function KeyList(props: Props) {
     setNewKey(null)
     go({ screen: 'data', bucket, key })
   }
-  const links = (page?.keys ?? []).map((key) => ({
-    href: hrefOf({ screen: 'data', bucket, key }),
-    isCurrent: key === current,
-    content: <Visible text={key} />,
-  }))
+  const shownFolder = isOrdered ? enclosingFolder(prefix) : ''
+  const links = (page?.keys ?? []).map((name) => {
+    // A key may have the name of its own folder.
+    const text = <Visible text={name.slice(shownFolder.length) || name} />
+    if (!page?.folders.has(name))
+      return { href: hrefOf({ screen: 'data', bucket, key: name }), isCurrent: name === current, content: text }
+    return {
+      href: hrefOf({ screen: 'data', bucket, folder: name }),
+      isCurrent: false,
+      content: (
+        <span class="folder">
+          <Icon name="folder" />
+          {text}
+        </span>
+      ),
+      onClick: () => setTyped(name),
+    }
+  })
   const create = isWritable ? () => setNewKey(typed) : undefined
   return (
     <Card title="Keys" actions={<ListActions noun="key" onReload={reload} onCreate={create} />}>
@@ -90,6 +119,7 @@ export function KeyList(props: Props) {
       {isOrdered && (
         <Segments label="Order" options={['Ascending', 'Descending']} value={direction} onChange={setDirection} />
       )}
+      {shownFolder !== '' && <FolderPath bucket={bucket} folder={shownFolder} onOpen={setTyped} />}
       <Failure error={error} retry={reload}>
         {error instanceof ApiError && error.code === 'quorum-not-met' && !isLenient && (
           <Button class="link" onClick={() => setLenient(true)}>
@@ -124,12 +154,12 @@ export function KeyList(props: Props) {
           </Button>
         </div>
       ) : (
-        page && page.keys.length > 0 && <small>{counted(page.keys.length, 'key')}</small>
+        page && page.keys.length > 0 && <small>{countOf(page)}</small>
       )}
       {!isOrdered && page && (page.keys.length > 0 || page.more) && (
         <small>
-          Keys come in hash order, so each page is sorted only in itself. An index in memory lists them all in order.{' '}
-          <TurnOn changes={{ ordered: true }} label="Turn the index on" configure={configure} />
+          Keys come in hash order, so each page is sorted only in itself. An index in memory lists them in order and as
+          folders. <TurnOn changes={{ ordered: true }} label="Turn the index on" configure={configure} />
         </small>
       )}
       {isLenient && <small>Listed from one replica, so recent writes may be missing.</small>}
@@ -166,6 +196,11 @@ export function KeyList(props: Props) {
   )
 }
 
+function countOf({ keys, folders }: Page): string {
+  const keyCount = counted(keys.length - folders.size, 'key')
+  return folders.size === 0 ? keyCount : `${keyCount} and ${counted(folders.size, 'folder')}`
+}
+
 async function readPage(
   bucket: string,
   prefix: string,
@@ -174,17 +209,19 @@ async function readPage(
   isLenient: boolean,
   signal: AbortSignal,
 ): Promise<Page> {
-  let page: Page = { keys: [], cursor: from, more: true }
+  let page: Page = { keys: [], folders: new Set(), cursor: from, more: true }
   for (let requests = 0; page.more && page.keys.length < PAGE_KEYS && requests < REQUESTS_MAX; requests++) {
     const query = [
       `limit=${PAGE_KEYS - page.keys.length}`,
       ...(prefix === '' ? [] : [`prefix=${encodeURIComponent(prefix.toWellFormed())}`]),
-      ...(order === null ? [] : [`order=${order}`]),
+      ...(order === null ? [] : [`order=${order}`, `delimiter=${DELIMITER}`]),
       ...(page.cursor === null ? [] : [`cursor=${encodeURIComponent(page.cursor)}`]),
       ...(isLenient ? ['r=1'] : []),
     ]
-    const next = await request<Page>(`v1/kv/${segment(bucket)}?${query.join('&')}`, { signal })
-    page = { ...next, keys: [...page.keys, ...next.keys] }
+    const next = await request<NodePage>(`v1/kv/${segment(bucket)}?${query.join('&')}`, { signal })
+    const { keys, prefixes = [] } = next
+    const names = namesInOrder(keys, prefixes, order ?? undefined)
+    page = { ...next, keys: [...page.keys, ...names], folders: new Set([...page.folders, ...prefixes]) }
   }
   return order === null ? { ...page, keys: page.keys.toSorted(byName) } : page
 }

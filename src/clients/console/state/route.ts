@@ -1,4 +1,5 @@
-// The current screen, member, bucket and key, kept in the URL's fragment so that links, reloads and the back button work.
+// The current screen, member, bucket, and folder or key, kept in the URL's fragment so that links, reloads and the back
+// button work.
 
 import { useLayoutEffect, useState } from 'preact/hooks'
 import type { Member } from '../api/types.ts'
@@ -8,13 +9,15 @@ export interface Route {
   readonly screen: string
   readonly member?: string | undefined
   readonly bucket?: string | undefined
+  readonly folder?: string | undefined
   readonly key?: string | undefined
 }
 
-export function hrefOf({ screen, member, bucket, key }: Route): string {
+export function hrefOf({ screen, member, bucket, folder, key }: Route): string {
   const query = new URLSearchParams({
     ...(member && { member }),
     ...(bucket && { bucket }),
+    ...(folder && { folder }),
     ...(key && { key }),
   }).toString()
   return `#/${screen}${query && `?${query}`}`
@@ -46,6 +49,8 @@ export function useRoute(): Route {
   }, [hash])
   const [, screen, query] = /^#\/?(\w*)\??(.*)$/s.exec(hash) ?? []
   const names = new URLSearchParams(query)
-  const [member, bucket, key] = ['member', 'bucket', 'key'].map((name) => names.get(name) || undefined)
-  return { screen: screen || 'overview', member, bucket, key }
+  const [member, bucket, folder, key] = ['member', 'bucket', 'folder', 'key'].map(
+    (name) => names.get(name) || undefined,
+  )
+  return { screen: screen || 'overview', member, bucket, folder, key }
 }

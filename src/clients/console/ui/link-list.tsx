@@ -7,6 +7,7 @@ interface Link {
   readonly href: string
   readonly isCurrent: boolean
   readonly content: ComponentChildren
+  readonly onClick?: () => void
 }
 
 export function LinkList({ links, isMono = false }: { links: readonly Link[]; isMono?: boolean }) {
@@ -14,12 +15,13 @@ export function LinkList({ links, isMono = false }: { links: readonly Link[]; is
   const stop = links.find(({ href }) => href === focused) ?? links.find(({ isCurrent }) => isCurrent) ?? links[0]
   return (
     <ul class={isMono ? 'list mono' : 'list'} onKeyDown={(event) => moveFocus(event, event.currentTarget)}>
-      {links.map(({ href, isCurrent, content }) => (
+      {links.map(({ href, isCurrent, content, onClick }) => (
         <li key={href}>
           <a
             href={href}
             aria-current={isCurrent ? 'true' : undefined}
             tabindex={href === stop?.href ? 0 : -1}
+            onClick={onClick}
             onFocus={() => setFocused(href)}
           >
             {content}

@@ -1,6 +1,6 @@
 // The two orders of a listing, by hash and by key, and the check that a replica's reply keeps to its order.
 
-import { compareUtf8 } from '../../../core/bytes.ts'
+import { compareUtf8 } from '../../../core/key-order.ts'
 import { hexOf } from '../../../core/hash64.ts'
 import { wordOfDigits } from '../../../core/hex.ts'
 import { compareText } from '../../../core/membership/identity.ts'
@@ -17,10 +17,10 @@ export function partitionAt({ hash }: ListPosition, partitions: number): number 
   return partitionOfHash({ hi: wordOfDigits(hash, 0) >>> 0, lo: 0 }, partitions)
 }
 
-export type Order = (a: ListPosition, b: ListPosition) => number
+export type Order<Position = ListPosition> = (a: Position, b: Position) => number
 
 /** The order of keys by their UTF-8 bytes. The empty key comes first in both directions. */
-export function keyOrder(isDescending: boolean): Order {
+export function keyOrder(isDescending: boolean): Order<Pick<ListPosition, 'key'>> {
   return (a, b) =>
     isDescending && a.key !== '' && b.key !== '' ? compareUtf8(b.key, a.key) : compareUtf8(a.key, b.key)
 }
@@ -36,6 +36,7 @@ export function comparePositions(a: ListPosition, b: ListPosition): number {
 export function isValidReply(reply: ScanReply, request: ScanRequest, partitions: number, compare: Order): boolean {
   const { keys, end, bootstrapping } = reply
   if (request.wantsCounts ? !hasValidCounts(reply, request) : reply.counts !== undefined) return false
+  if (!hasValidSkips(reply, request, compare)) return false
   if (keys.length === 0 && end === null) return true
   const leftOut = new Set(request.salvage ? [] : bootstrapping.map(partitionOf))
   let previous = request.after ?? startOf(partitionOf(request.partitions[0] ?? 0), partitions)
@@ -52,6 +53,11 @@ export function isValidReply(reply: ScanReply, request: ScanRequest, partitions:
   if (request.range) return hasKeys ? compare(previous, end) <= 0 : compare(previous, end) < 0
   if (end.key === '') return hasHash(end) && partitionAt(end, partitions) > partitionAt(previous, partitions)
   return hasKeys && comparePositions(previous, end) === 0
+}
+
+/** The listing may continue from a skip, so each must be an advance. */
+function hasValidSkips({ skips = [] }: ScanReply, { folders, after }: ScanRequest, compare: Order): boolean {
+  return skips.every((key) => folders !== undefined && (after === null || compare(after, { ...after, key }) < 0))
 }
 
 /** Checks only the length of the hash, because the link has already validated its digits. */

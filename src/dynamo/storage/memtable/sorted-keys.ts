@@ -14,6 +14,12 @@ interface Page {
   isAllDeleted: boolean
 }
 
+/**
+ * `next(bound)` skips ahead, in a time that does not depend on the distance. The bound must lie beyond the latest key, and
+ * takes the place of `from`, or of `to` in descending order.
+ */
+export type KeyIterator = Generator<string, undefined, Uint8Array | undefined>
+
 export class SortedKeys {
   readonly #pages: Page[] = [newPage()]
 
@@ -62,11 +68,11 @@ export class SortedKeys {
   }
 
   /** The keys in [`from`, `to`). The set must not change during the iteration. */
-  *range(from: Uint8Array, to: Uint8Array, isDescending: boolean, omitsDeleted = false): Generator<string> {
-    const first = this.#pageOf(from)
-    const last = this.#pageOf(to)
-    for (let done = 0; done <= last - first; done++) {
-      const number = isDescending ? last - done : first + done
+  *range(from: Uint8Array, to: Uint8Array, isDescending: boolean, omitsDeleted = false): KeyIterator {
+    let first = this.#pageOf(from)
+    let last = this.#pageOf(to)
+    const step = isDescending ? -1 : 1
+    for (let number = isDescending ? last : first; first <= number && number <= last; number += step) {
       const page = this.#pages[number] as Page
       if (omitsDeleted && page.isAllDeleted) continue
       const end = number === last ? seek(page, to) : page.used
@@ -74,8 +80,18 @@ export class SortedKeys {
       for (let at = number === first ? seek(page, from) : 0; at < end; at = endOf(page, at))
         if (!omitsDeleted || headerAt(page, at) < DELETED) starts.push(at)
       if (starts.length === 0 && number !== first && number !== last) page.isAllDeleted = true
-      for (const at of isDescending ? starts.reverse() : starts)
-        yield page.buffer.toString('utf8', at + LENGTH_BYTES, endOf(page, at))
+      let bound: Uint8Array | undefined
+      for (const at of isDescending ? starts.reverse() : starts) {
+        const isPassed =
+          bound !== undefined && (isDescending ? compareAt(page, at, bound) >= 0 : compareAt(page, at, bound) < 0)
+        if (!isPassed) bound = yield page.buffer.toString('utf8', at + LENGTH_BYTES, endOf(page, at))
+      }
+      if (bound === undefined) continue
+      const target = this.#pageOf(bound)
+      if (target === number) continue
+      if (isDescending) [to, last] = [bound, target]
+      else [from, first] = [bound, target]
+      number = target - step
     }
   }
 

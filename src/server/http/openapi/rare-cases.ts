@@ -83,6 +83,13 @@ const ORDERED = [
   'A prefix that matches few keys uses the index even without `order`. That also speeds up Redis’s `KEYS` and `SCAN` for a pattern like `user:42:*`, and the namespaces of the adapters.',
 ]
 
+const FOLDERS = [
+  'A prefix appears once in a listing, and only if a key under it has a value and lies between `start` and `end`. So a prefix may sort before `start`.',
+  'A key that ends in the delimiter is a folder too. It is listed as a key only if it equals `prefix`, or if that delimiter begins within `prefix`.',
+  'The time that a page takes does not depend on the number of live keys under its prefixes. Expired keys take time, and count towards a token’s rate. So do deleted keys in an `atomic` bucket.',
+  'A node of 0.12.0 ignores `delimiter`. Its page has no `prefixes`, not even an empty list.',
+]
+
 const LISTED_LINES = [
   '`?lines=true` is the cheap way to copy a bucket, and works with `prefix` and `snapshot`. The first line describes the page, and the others are keys as an export has them, without contexts.',
   'The first line has `cursor`, `more`, `resyncing` and `mayLackKeys`, as any page does. `lines` is the number of lines that follow, and `values` the number of values in them. `partition` is the partition in which the next page begins, and `partitions` is their number.',
@@ -284,6 +291,7 @@ const BY_OPERATION: Readonly<Record<string, Sections>> = {
   updateKey: { [RARE]: DATA_TYPES, ...RETRYING },
   listKeys: {
     'In order': ORDERED,
+    'As folders': FOLDERS,
     'With values': LISTED_VALUES,
     'As JSON Lines': LISTED_LINES,
     'Without a quorum': SALVAGE,

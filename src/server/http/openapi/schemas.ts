@@ -189,17 +189,22 @@ export const ListQuery = Type.Object({
   order: optional(
     oneOf(
       ['asc', 'desc'],
-      'Lists keys in byte order, from which JavaScript’s `<` differs beyond U+FFFF. With `start` or `end`, the default is `asc`.',
+      'Lists keys in byte order, from which JavaScript’s `<` differs beyond U+FFFF. With `start`, `end` or `delimiter`, the default is `asc`.',
     ),
   ),
   start: optional(text('Only this key and greater ones, whatever the order.')),
   end: optional(text('Only keys that are less than this one, whatever the order. Empty means no bound.')),
+  delimiter: optional(
+    text(
+      'Lists folders, as S3 does: the keys that contain this text after `prefix` are replaced by `prefixes`. Empty means no delimiter.',
+    ),
+  ),
   limit: countUpTo(
     LIST_LIMIT_MAX,
-    'The maximum number of keys in a page. With `lines`, the default is as many as a page can hold.',
+    'The maximum number of keys and prefixes in a page. With `lines`, the default is as many as a page can hold.',
     LIST_LIMIT_DEFAULT,
   ),
-  cursor: pageCursor('The bucket, prefix and order must be the same.'),
+  cursor: pageCursor('The bucket, prefix, order and delimiter must be the same.'),
   ...schemasOf('list', 'parameter'),
   values: flagParameter('`true` adds `items`, the keys with their values. With `snapshot`, that is the default.'),
   snapshot: optional(text('The id of a snapshot. The page then has the keys and values as of that snapshot.')),
@@ -261,6 +266,9 @@ export const ChangesJson = Type.Object({
 
 export const PageJson = Type.Object({
   keys: texts(),
+  prefixes: optional(
+    texts('With `delimiter`: the beginnings of the keys that were left out, up to and including the delimiter.'),
+  ),
   cursor: orNull(text()),
   more: flag('A page may be short, even empty, while this is true.'),
   resyncing: optional(flag('The page relies on a replica that may have lost writes in a crash.')),

@@ -2,10 +2,11 @@
 // which the replicas have agreed. The remaining keys are read like the GETs of a batch, a few at a time and in order.
 //
 // Invariant: the page ends before the first key that it cannot hold, because of its size, the deadline or a failed
-// read, and its cursor is then the position after the preceding key. So no key is skipped, and every page makes
+// read, and its cursor is then the position after the preceding key or folder. So no key is skipped, and every page makes
 // progress or is an error.
 
 import { setTimeout as delay } from 'node:timers/promises'
+import { type Grouping, isFolder } from '../../../core/key-order.ts'
 import { PAGE_OF_LINES_KEYS_MAX } from '../../../support/export-record.ts'
 import { bytesOf } from '../../service/costs.ts'
 import type { KvService } from '../../service/kv-service.ts'
@@ -94,6 +95,13 @@ export async function pageWithValues(
   return bodyOf(request, page, reads)
 }
 
+/** The fields that name a page's keys and folders. With a delimiter, `prefixes` is there even if it is empty. */
+export function namesOf(names: readonly string[], grouping: Grouping): Record<string, readonly string[]> {
+  if (!grouping.delimiter) return { keys: names }
+  const { keys = [], prefixes = [] } = Object.groupBy(names, (name) => (isFolder(name, grouping) ? 'prefixes' : 'keys'))
+  return { keys, prefixes }
+}
+
 /** The fields that say how a page was read. */
 export function flagsOf({ resyncing, mayLackKeys, partial, found }: PageResult): Record<string, boolean | undefined> {
   return { resyncing, mayLackKeys, partial, snapshot: found && true }
@@ -179,6 +187,7 @@ async function readAll(
   const hasRate = principal.pass !== undefined
   for (const [index, key] of keys.entries()) {
     if (hasRate && index > 0 && index % RATED_SLICE_KEYS === 0) await delay(RATED_SLICE_PAUSE_MS)
+    if (isFolder(key, request)) continue
     const outcome = agreed?.[index]
     if (!outcome) chains.push([{ key, index }])
     else if (!isCut) add(key, index, outcome)
@@ -190,22 +199,25 @@ async function readAll(
 function bodyOf(request: ListRequest, page: PageResult, reads: readonly (Read | undefined)[]): Buffer | Problem {
   const { partial } = page
   const flags = flagsOf(page)
-  const keys: string[] = []
+  const names: string[] = []
   const items: Encoded[] = []
+  const encode = (cursor: string | null | undefined, more: boolean): Buffer =>
+    encodePage({ ...namesOf(names, request), cursor, more, ...flags }, items)
   let bytes = 0
   for (const [index, key] of page.keys.entries()) {
     const read = reads[index]
     if (read === null) continue
     if (isItem(read)) bytes += Buffer.byteLength(read)
-    if (isItem(read) && (items.length === 0 || bytes <= PAGE_BYTES_MAX)) {
-      keys.push(key)
+    if (isFolder(key, request)) names.push(key)
+    else if (isItem(read) && (items.length === 0 || bytes <= PAGE_BYTES_MAX)) {
+      names.push(key)
       items.push(read)
     } else if (index === 0 && read !== undefined && !isItem(read)) {
       const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursorAfter?.(0), partial }
       return { ...read, fields: { ...read.fields, ...position } }
-    } else return encodePage({ keys, cursor: page.cursorAfter?.(index - 1), more: true, ...flags }, items)
+    } else return encode(page.cursorAfter?.(index - 1), true)
   }
-  return encodePage({ keys, cursor: page.cursor, more: page.more, ...flags }, items)
+  return encode(page.cursor, page.more)
 }
 
 function itemOf(bucket: string, key: string, outcome: GetResult, sent: Sent): Read {

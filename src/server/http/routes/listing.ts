@@ -15,7 +15,7 @@ import { PAGE_BYTES_MAX, SMALL_BODY_BYTES } from '../limits.ts'
 import { jsonLine, jsonRoutes } from './json-routes.ts'
 import { LINES_CONTENT, pageOfLines } from './listing-lines.ts'
 import { type PageRoom, PageRooms } from './listing-rooms.ts'
-import { flagsOf, listPage, pageWithValues } from './listing-values.ts'
+import { flagsOf, listPage, namesOf, pageWithValues } from './listing-values.ts'
 import { OPTIONS, schemasOf } from '../options.ts'
 import { type Problem, refusalOf, sendProblem } from '../errors/problems.ts'
 import { readFlag, readLevel, readOption, readTrace } from '../requests/request-headers.ts'
@@ -34,7 +34,7 @@ export function listingRoute(app: FastifyInstance, deps: ListingRouteDeps): void
     summary: 'Lists keys',
     operationId: 'listKeys',
     description:
-      'Keys come in the order of their hashes, or with `order`, `start` or `end` in the order of their UTF-8 bytes, which needs the bucket setting `ordered`. Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket, prefix and order that produced it.',
+      'Keys come in the order of their hashes, or with `order`, `start`, `end` or `delimiter` in the order of their UTF-8 bytes, which needs the bucket setting `ordered`. Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket, prefix, order and delimiter that produced it.',
     params: BucketPath,
     querystring: ListQuery,
     headers: Type.Object(schemasOf('list', 'header')),
@@ -62,7 +62,17 @@ export function listingRoute(app: FastifyInstance, deps: ListingRouteDeps): void
       // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
       readOption(OPTIONS.sloppy, headers, query)
       const timeoutMs = readOption(OPTIONS.timeoutMs, headers, query)
-      const { prefix, order, start, end, cursor, snapshot, fromPartition = 0, toPartition = Infinity } = query
+      const {
+        prefix,
+        order,
+        start,
+        end,
+        delimiter,
+        cursor,
+        snapshot,
+        fromPartition = 0,
+        toPartition = Infinity,
+      } = query
       const withLines = readFlag('lines', query.lines, 'bad-query')
       const limit = query.limit ?? (withLines ? PAGE_OF_LINES_KEYS_MAX : LIST_LIMIT_DEFAULT)
       const hasValuesByDefault = snapshot !== undefined && query.values === undefined
@@ -76,6 +86,7 @@ export function listingRoute(app: FastifyInstance, deps: ListingRouteDeps): void
         order,
         start,
         end,
+        delimiter,
         cursor,
         snapshot,
         r,
@@ -129,7 +140,8 @@ async function buildPage(
     return body
   }
   if (!listing.cursorPerKey) {
-    const body = jsonLine({ keys: outcome.keys, cursor: outcome.cursor, more: outcome.more, ...flagsOf(outcome) })
+    const { keys, cursor, more } = outcome
+    const body = jsonLine({ ...namesOf(keys, listing), cursor, more, ...flagsOf(outcome) })
     if (body.length > SMALL_BODY_BYTES && !reserve(body.length)) throw NO_ROOM
     return body
   }
