@@ -1,6 +1,7 @@
 // Sends one client's requests to a coordinator and passes the outcomes to the checkers and to the client's memory. It
 // also checks that responses arrive on time (G11). A key's `busy` count is the number of requests in progress on it.
 
+import { storedNameOf } from '../../core/bucket-generation.ts'
 import type { Coordinator } from './coordinator-of.ts'
 import type {
   Deleted,
@@ -31,6 +32,7 @@ import type { Host } from '../simulated-cluster.ts'
 import { TouchRecord } from '../evidence/touch-record.ts'
 import { tally, type World } from '../world.ts'
 import type { Memory } from './memory.ts'
+import { LARGE_QUOTA_BYTES } from '../plans/quota-plan.ts'
 import { PipelinedCalls } from './pipelined-calls.ts'
 
 /** A PUT, which may be sent more than once. */
@@ -256,15 +258,22 @@ export class Requests {
 
 /** Call when an operation begins, and call the result when it ends. Null if the host is down. */
 function watchAdmission({ node }: Host, bucket: string): (() => WriteAdmission) | null {
-  const buckets = node?.components?.buckets
-  if (!buckets) return null
+  if (!node?.components) return null
+  const { buckets, quotaCheck } = node.components
   const entry = buckets.entryOf(bucket)
   const standbyEpoch = buckets.standbyEpochOf(bucket)
+  const stored = storedNameOf(bucket, buckets.generationOf(bucket))
+  const callsWhileFull = quotaCheck.callsWhileFull(stored)
+  const mayStartFull = (entry.settings.quotaBytes ?? Infinity) < LARGE_QUOTA_BYTES
   return () => ({
     isStandby: entry.settings.standby,
     standbyEpoch,
     hasStandbyChanged: buckets.standbyEpochOf(bucket) !== standbyEpoch,
-    mayHaveQuota: entry.settings.quotaBytes !== null || buckets.entryOf(bucket) !== entry,
+    mayBeFull: mayStartFull || buckets.entryOf(bucket) !== entry,
+    // The count ends with the quota.
+    wasFoundFull:
+      quotaCheck.callsWhileFull(stored) !== callsWhileFull ||
+      (mayStartFull && buckets.entryOf(bucket).settings.quotaBytes === null),
   })
 }
 

@@ -20,8 +20,10 @@ export interface WriteAdmission {
   readonly standbyEpoch: number
   /** Whether the coordinator had another epoch when the operation ended. */
   readonly hasStandbyChanged: boolean
-  /** False if the coordinator knew of no quota at any time during the operation. */
-  readonly mayHaveQuota: boolean
+  /** False if the coordinator knew of no quota that a run can reach at any time during the operation. */
+  readonly mayBeFull: boolean
+  /** Whether the coordinator found the bucket full for some call during the operation. */
+  readonly wasFoundFull: boolean
 }
 
 export interface Observed {

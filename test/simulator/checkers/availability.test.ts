@@ -64,6 +64,16 @@ describe('a request may fail', () => {
     expect(await runChecker({ kind: 'put' }, away(1, 2), { bucket: { sloppy: false } })).toEqual([])
   })
 
+  test('if it is a put that cannot read its key, but only in a bucket that is full', async () => {
+    const put = (mayBeFull: boolean, wasFoundFull: boolean): Promise<string[]> => {
+      const admission = { isStandby: false, standbyEpoch: 0, hasStandbyChanged: false, mayBeFull, wasFoundFull }
+      return runChecker({ kind: 'put', admission }, away(1, 2))
+    }
+    expect(await put(true, true)).toEqual([])
+    expect(await put(true, false)).toEqual(['G11'])
+    expect(await put(false, true)).toEqual(['G11'])
+  })
+
   test('G11: but not a sloppy write that has two healthy fallbacks', async () => {
     expect(await runChecker({ kind: 'put' }, away(1, 2))).toEqual(['G11'])
     expect(await runChecker({ kind: 'put', options: { sloppy: false } }, away(1, 2))).toEqual([])

@@ -118,6 +118,7 @@ export function writeOf(scene: Scene, of: StagedWrite, spec: WriteAnswerSpec = {
 }
 
 export interface FailureSpec {
+  readonly admission?: ObservedFailure['admission']
   readonly kind?: ObservedFailure['kind']
   readonly outcome?: Failure
   readonly options?: Partial<PutOptions> | Partial<GetOptions> | Partial<DeleteOptions>
@@ -132,6 +133,7 @@ export function failureOf(scene: Scene, spec: FailureSpec = {}): ObservedFailure
     ...around(scene, spec.host, begin(scene, spec.startedAt ?? 10_000), undefined),
     bootstrappingAtStart: spec.bootstrappingAtStart ?? new Set(),
     kind,
+    admission: spec.admission,
     write: null,
     options: { ...putOptions(scene, 'w'), timeoutMs: 2500, ...spec.options },
     outcome: spec.outcome ?? quorumNotMet(scene, kind === 'get' ? 'read' : 'write'),

@@ -46,6 +46,8 @@ interface Meter {
   admittedBytes: number
   /** What those writes may add to the held size. */
   admittedHeldBytes: number
+  /** How many calls have found the bucket full. */
+  callsWhileFull: number
   /** The measurement in progress. */
   next: Promise<unknown> | null
 }
@@ -100,6 +102,11 @@ export class QuotaCheck {
           this.#runAlone(one, meter, quotaBytes).catch((error: unknown) => one.reject(error))
     }
     if (admitted.length > 0) this.#next.run(admitted)
+  }
+
+  /** How many calls have found the bucket full since it got its quota. The simulator's checkers ask for it. */
+  callsWhileFull(stored: string): number {
+    return this.#meters.get(stored)?.callsWhileFull ?? 0
   }
 
   /** Whether a call that enlarges no key may start at once. It waits for a measurement only if the margin is used up. */
@@ -175,6 +182,7 @@ export class QuotaCheck {
     const hasRoom = !isFull(meter, quotaBytes)
     const mayGrow = !isAtCeiling(meter, quotaBytes)
     if (hasRoom) meter.admittedBytes += bytes
+    else meter.callsWhileFull++
     if (mayGrow) meter.admittedHeldBytes += (hasRoom ? bytes : Math.min(bytes, SMALL_GROWTH_BYTES)) + OVERHEAD_BYTES
     const limits = hasRoom ? {} : limitsOf(call as AnyCall, meter, quotaBytes)
     const limited = withOptions(call, { ...limits, timeoutMs: Math.max(1, Math.floor(timeoutMs - waitedMs())) })
@@ -184,7 +192,7 @@ export class QuotaCheck {
 
 function newMeter(): Meter {
   const sizes = { bytes: 0, heldBytes: 0, deletedBytes: 0, admittedBytes: 0, admittedHeldBytes: 0 }
-  return { ...sizes, measuredAt: -Infinity, next: null }
+  return { ...sizes, measuredAt: -Infinity, callsWhileFull: 0, next: null }
 }
 
 function isAtCeiling({ heldBytes }: Meter, quotaBytes: number): boolean {

@@ -33,7 +33,7 @@ export class RefusalChecker {
       this.#refused.set(write, key)
     }
     const isWrong = isFull
-      ? kind !== 'put' || admission?.mayHaveQuota === false
+      ? kind !== 'put' || (admission !== undefined && !(admission.mayBeFull && admission.wasFoundFull))
       : (refusalOf(failure, options) ?? outcome.type) !== outcome.type
     if (isWrong) violations.add('refusals', `${host} refuses a ${kind} of ${key.name} as ${outcome.type} for no reason`)
   }

@@ -131,6 +131,6 @@ export function quorumOf(asked: Level | undefined, byDefault: Level, n: number):
 
 /** A PUT to a full bucket reads the key, to see how much it would grow. */
 function needsRead({ kind, options, admission }: ObservedFailure): boolean {
-  if (admission?.mayHaveQuota) return true
+  if (admission?.mayBeFull && admission.wasFoundFull) return true
   return kind !== 'put' || options.context === 'latest' || 'lease' in options || 'precondition' in options
 }
