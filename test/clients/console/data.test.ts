@@ -555,6 +555,15 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), () => {
     expect(await (await api('GET', 'kv/tight/k')).text()).toBe('mine')
   })
 
+  test('a bucket at its ceiling is marked as full, although it is below its quota', async () => {
+    await configure('queue-at-ceiling', { quotaBytes: '2KiB' })
+    const json = { keys: 0, bytes: 0, unreported: [], heldBytes: 2 ** 21, deletedBytes: 2 ** 21, ceilingBytes: 2 ** 20 }
+    await using _route = await page.route('**/v1/buckets/queue-at-ceiling/size', (route) => route.fulfill({ json }))
+    await open('queue-at-ceiling')
+    await page.getByRole('heading', { level: 1, name: 'Full' }).waitFor()
+    await shows(page, 'With its deleted keys and overhead it takes about 2 MiB')
+  })
+
   test('an error about a draft goes when the draft is changed, unless the write may have applied', async () => {
     await open('mended', 'k')
     await press(page, 'Hex')
