@@ -76,7 +76,7 @@ test('refused transactions on absent keys fill no more than the margin above the
     expect((await client.pipeline(['MSET', 'a', 'v', ...pairs.flat()]))[0]).toSatisfy(isOom)
     return (await deletedBytes()) - before
   }
-  await vi.waitUntil(async () => (await growthByRefusal()) === 0 && (await deletedBytes()) > 2 ** 18, 10_000)
+  while ((await growthByRefusal()) !== 0 || (await deletedBytes()) < 2 ** 18) expect(round).toBeLessThan(500)
   const replies = await client.pipeline('MGET a never', 'DEL never', 'DEL never nor-this', 'DEL a b')
   expect(replies).toEqual([['*2', '$one', '$-1'], ':0', ':0', ':2'])
 })
