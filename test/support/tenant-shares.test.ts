@@ -7,7 +7,13 @@ import { IDLE_MS, OPEN_SNAPSHOTS_MAX } from '../../src/extensions/snapshots/limi
 import { Rounds } from '../../src/extensions/snapshots/rounds.ts'
 import { partsToEvictForSlot, partToEvictForMemory } from '../../src/extensions/snapshots/snapshot-eviction.ts'
 import { SystemClock } from '../../src/server/io/system-clock.ts'
-import { OVERRUN_TIME_SHARE, SCRIPTS_MAX, TENANT_SCRIPTS_IDLE_MS } from '../../src/server/resp/limits.ts'
+import {
+  OVERRUN_MS_MAX,
+  OVERRUN_TIME_SHARE,
+  SCRIPT_RUN_MS,
+  SCRIPTS_MAX,
+  TENANT_SCRIPTS_IDLE_MS,
+} from '../../src/server/resp/limits.ts'
 import { ScriptCache } from '../../src/server/resp/script-cache.ts'
 import { ScriptOverruns } from '../../src/server/resp/script-overruns.ts'
 import { type Tenant, TenantShares } from '../../src/support/tenant-shares.ts'
@@ -103,7 +109,7 @@ test.each([1, 3])('%i tenants with ever new slow scripts get only their share of
   const overruns = new ScriptOverruns(() => nowMs)
   for (let at = 0; nowMs < 36_000_000; at++, nowMs += 1000) {
     if (overruns.waitMs(`t${at % tenants}`, `${at}`) > 0) continue
-    overruns.count(`t${at % tenants}`, `${at}`, 260)
+    overruns.count(`t${at % tenants}`, `${at}`, SCRIPT_RUN_MS + 250)
     overrunMs += 250
   }
   expect(overrunMs / nowMs / OVERRUN_TIME_SHARE).toBeCloseTo(1, 1)
@@ -112,7 +118,7 @@ test.each([1, 3])('%i tenants with ever new slow scripts get only their share of
 test('a slow script may run again after the time that its refusal names, and quick ones meanwhile', () => {
   let nowMs = 0
   const overruns = new ScriptOverruns(() => nowMs)
-  overruns.count('acme', 'slow', 310)
+  overruns.count('acme', 'slow', SCRIPT_RUN_MS + OVERRUN_MS_MAX.slow + 50)
   expect([overruns.waitMs('acme', 'quick'), overruns.waitMs('globex', 'slow')]).toEqual([0, 0])
   expect((nowMs = overruns.waitMs('acme', 'slow'))).toBe(10_000)
   expect(overruns.waitMs('acme', 'slow')).toBe(0)

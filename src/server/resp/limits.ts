@@ -120,10 +120,12 @@ export const ITERATION_BYTES_MAX: number = 32 * KIB
 
 /** The time limit for one run of a script. A script blocks the node, so this is well below the heartbeat interval. */
 export const SCRIPT_MS_MAX = 250
+/** A tenant's script may run for this long without an overrun. It is about the p99 of a request at rest. */
+export const SCRIPT_RUN_MS = 4
 /** The share of a node's time that the overruns of all tenants' scripts may take in the long run (`script-overruns.ts`). */
 export const OVERRUN_TIME_SHARE: number = 1 / 200
 /** The overruns beyond which a tenant's slow scripts are refused, and those beyond which all its scripts are. */
-export const OVERRUN_MS_MAX = { slow: 250, all: 750 } as const
+export const OVERRUN_MS_MAX = { slow: 100, all: 750 } as const
 /** What every script costs its token's rate beside its run, even if it is refused: its queueing and its watchdog. */
 export const SCRIPT_OVERHEAD_MS = 0.1
 /** What a script counts for in addition if the interpreter must be replaced after it. */

@@ -5,12 +5,12 @@
 // primary replica. A lower time limit would fail the script that is slow only now and then. So the node that runs the
 // scripts keeps slow runs rare enough to delay less than one request in a hundred.
 //
-// The part of a run beyond `SLICE_MS` is an *overrun*. A tenant's overruns add up and drain slowly, as in a leaky bucket.
+// The part of a run beyond `SCRIPT_RUN_MS` is an *overrun*. A tenant's overruns add up and drain slowly, as in a leaky bucket.
 // While they exceed the allowance, the scripts that were slow are refused and the others, such as a lock's, still run.
 // Far beyond it all are refused, because a tenant can give each slow script another text. A refusal holds no locks and
 // no place in a queue, as a wait would.
 
-import { OVERRUN_MS_MAX, OVERRUN_TIME_SHARE, SLICE_MS } from './limits.ts'
+import { OVERRUN_MS_MAX, OVERRUN_TIME_SHARE, SCRIPT_RUN_MS } from './limits.ts'
 
 /** A tenant with this many slow scripts is treated as if all were slow. */
 const SLOW_SCRIPTS_MAX = 1000
@@ -45,12 +45,12 @@ export class ScriptOverruns {
   }
 
   count(tenant: string, sha: string, runMs: number): void {
-    if (runMs <= SLICE_MS) return void this.#tenants.get(tenant)?.slowScripts.delete(sha)
+    if (runMs <= SCRIPT_RUN_MS) return void this.#tenants.get(tenant)?.slowScripts.delete(sha)
     this.#drain()
     const overruns = this.#tenants.getOrInsert(tenant, { ms: 0, slowScripts: new Map() })
-    overruns.ms += runMs - SLICE_MS
+    overruns.ms += runMs - SCRIPT_RUN_MS
     const { slowScripts } = overruns
-    if (slowScripts.size < SLOW_SCRIPTS_MAX) slowScripts.set(sha, (slowScripts.get(sha) ?? 0) + runMs - SLICE_MS)
+    if (slowScripts.size < SLOW_SCRIPTS_MAX) slowScripts.set(sha, (slowScripts.get(sha) ?? 0) + runMs - SCRIPT_RUN_MS)
   }
 
   #drain(): void {

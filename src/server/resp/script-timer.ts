@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto'
 import { wordOf } from './commands/arguments.ts'
 import { tryAgain } from './failures.ts'
-import { LUA_RELOAD_MS, SCRIPT_OVERHEAD_MS, SLICE_MS } from './limits.ts'
+import { LUA_RELOAD_MS, SCRIPT_OVERHEAD_MS, SCRIPT_RUN_MS } from './limits.ts'
 import type { Words } from './parser.ts'
 import type { ReplyError } from './reply.ts'
 import { ScriptOverruns } from './script-overruns.ts'
@@ -28,7 +28,7 @@ export class ScriptTimer {
     const waitMs = this.#overruns.waitMs(tenant, sha)
     if (waitMs > 0)
       return tryAgain(
-        `the token "${tenant}" has a rate, and has used up its share of a node's time for scripts that run over ${SLICE_MS} ms; make them shorter, or wait ${Math.ceil(waitMs / 1000)} s; nothing was written`,
+        `the token "${tenant}" has a rate, and has used up its share of a node's time for scripts that run over ${SCRIPT_RUN_MS} ms; make them shorter, or wait ${Math.ceil(waitMs / 1000)} s; nothing was written`,
       )
     this.#run = { tenant, sha, beganAt: performance.now(), usage: process.threadCpuUsage() }
     return null
@@ -41,7 +41,7 @@ export class ScriptTimer {
     this.#run = null
     let runMs = performance.now() - beganAt
     // A run is not slow because the process had to wait for a CPU. The CPU time is too coarse for short runs.
-    if (runMs > SLICE_MS) {
+    if (runMs > SCRIPT_RUN_MS) {
       const { user, system } = process.threadCpuUsage(usage)
       runMs = Math.min(runMs, (user + system) / 1000)
     }
