@@ -14,6 +14,13 @@ export const SCANNING_PAGES_MAX = 4
 /** The most bytes that all pages read at once. Scanning pages can use only half of it. */
 const READING_BYTES_MAX = 2 * SCANNING_PAGES_MAX * PAGE_BYTES_MAX
 
+/** Spaces out the pages of a token with a rate. */
+export interface Pacing {
+  readonly tenant: string
+  /** Waits for a page's turn. The result ends the turn, and takes `FeedPage.work`. */
+  readonly takeTurn: () => Promise<(work: number) => void>
+}
+
 export class FeedPages {
   readonly #deps: FeedPageDeps
   readonly #scans: Semaphore
@@ -28,12 +35,13 @@ export class FeedPages {
   /**
    * Returns the page after the cursor. A cursor belongs to one feed, so it implies the bucket, prefix and partitions.
    */
-  after(cursor: FeedCursor, query: PageQuery): Promise<FeedPage | 'overloaded'> {
+  after(cursor: FeedCursor, query: PageQuery, pacing?: Pacing): Promise<FeedPage | 'overloaded'> {
     const { view, stored, limit, timeoutMs, skipsLost } = query
     const calls = this.#calls.get(cursor) ?? new SharedCalls<FeedPage | 'overloaded'>(this.#deps.clock)
     this.#calls.set(cursor, calls)
     const { version } = view.settingsOf(stored)
-    const name = `${view.membersDigest} ${version} ${limit} ${timeoutMs} ${skipsLost}`
+    const name = `${view.membersDigest} ${version} ${limit} ${timeoutMs} ${skipsLost} ${pacing?.tenant ?? ''}`
+    if (pacing) return calls.runDeferred(name, 0, (begin) => this.#fillInTurn(cursor, query, pacing, begin))
     if (this.#comparisons.get(cursor)?.isCaughtUp) return calls.run(name, () => this.#fill(cursor, query))
     const { clock } = this.#deps
     const givesUpAt = clock.monotonic() + timeoutMs / 2
@@ -43,6 +51,25 @@ export class FeedPages {
       begin()
       return slot === null ? 'overloaded' : await this.#fill(cursor, query)
     })
+  }
+
+  /** A tenant's pages have a queue of their own, in which its other consumers with this cursor can join them. */
+  async #fillInTurn(
+    cursor: FeedCursor,
+    query: PageQuery,
+    { takeTurn }: Pacing,
+    begin: () => void,
+  ): Promise<FeedPage | 'overloaded'> {
+    const endTurn = await takeTurn()
+    let work = 0
+    try {
+      begin()
+      const page = await this.#fill(cursor, query)
+      if (page !== 'overloaded') work = page.work
+      return page
+    } finally {
+      endTurn(work)
+    }
   }
 
   async #fill(cursor: FeedCursor, query: PageQuery): Promise<FeedPage | 'overloaded'> {

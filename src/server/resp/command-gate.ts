@@ -16,7 +16,7 @@ const RUN_WEIGHT = 2
 export interface GateDeps {
   readonly access: AccessControl
   readonly admission: Admission
-  readonly session: Pick<RespSession, 'client' | 'requestKeys' | 'requestBytes'>
+  readonly session: Pick<RespSession, 'client' | 'requestKeys' | 'requestBytes' | 'requestScripts'>
   /** Starts the commands that may start now. */
   readonly advance: () => void
   /** Asks for a call of `advance`. */
@@ -97,7 +97,12 @@ export class CommandGate implements QueuedReader {
     if (rate === undefined || this.#pass !== null) return false
     const call: RatedCall = plain
       ? { kind: 'keys', keys: 1, bytes: plain.key.length + (plain.content?.bytes.length ?? 0) }
-      : { kind: 'keys', keys: Math.max(1, session.requestKeys), bytes: session.requestBytes }
+      : {
+          kind: 'keys',
+          keys: Math.max(1, session.requestKeys),
+          bytes: session.requestBytes,
+          scripts: session.requestScripts,
+        }
     this.#pass = rate.tryEnter(call)
     if (this.#pass !== null) return false
     this.#awaitsRate = true

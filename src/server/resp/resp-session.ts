@@ -38,6 +38,8 @@ export class RespSession {
   requestBytes = 0
   /** The number of keys that it names. In a transaction, it includes all commands since MULTI. */
   requestKeys = 0
+  /** The number of scripts that it runs, counted in the same way. */
+  requestScripts = 0
   readonly #shared: Shared
   readonly #lockWaits: LockWaits
   #transaction: QueuedTransaction | null = null
@@ -87,7 +89,7 @@ export class RespSession {
   /** `name` is `nameOf(parsed)`. */
   accept(parsed: Parsed, name: string): Action {
     this.command = name
-    if (this.#transaction === null) this.requestBytes = this.requestKeys = 0
+    if (this.#transaction === null) this.requestBytes = this.requestKeys = this.requestScripts = 0
     if (parsed.type === 'too-large') {
       const { outline, detail } = parsed
       const refusal = new ValueTooLarge(`ERR ${detail}`)
@@ -112,6 +114,7 @@ export class RespSession {
       return this.#refuse(NO_AUTH, name)
     }
     this.requestKeys += countKeys(command, words)
+    if (command.kind === 'script') this.requestScripts++
     const wordCount = heapWordsOf(command, words, bytes)
     try {
       if (command.kind === 'control') return this.#control(name, words, wordCount)

@@ -18,7 +18,7 @@ export interface Pass {
   readonly end: () => void
 }
 
-interface Timers {
+export interface Timers {
   monotonic(): number
   after(delayMs: number, callback: () => void): void
 }

@@ -72,7 +72,7 @@ export function countScriptTime(
 ): void {
   const cost = elapsedMs * UNITS_PER_SCRIPT_MS
   node.callers.loadOf(principal.name, caller?.address ?? null, bucket).cost += cost
-  access.rateOf(principal)?.charge(cost, principal.pass, isLargeSize(cost, 0))
+  access.rateOf(principal)?.chargeScript(cost, principal.pass)
 }
 
 /** Counts what an operation has read. */

@@ -10,6 +10,7 @@
 
 import type { EventLoop } from './admission.ts'
 import { Allowance, type Pass } from './allowance.ts'
+import { FeedTurns } from './feed-turns.ts'
 
 export const RATE_MAX = 1_000_000_000
 export const BYTES_PER_UNIT = 4096
@@ -45,6 +46,8 @@ export interface RatedCall {
   readonly keys?: number
   /** The size of the request. */
   readonly bytes?: number
+  /** The number of Lua scripts that it runs. */
+  readonly scripts?: number
   /** Whether it may wait for a change or a lease. It then needs no deposit, because it does not load the node meanwhile. */
   readonly mayIdle?: boolean
 }
@@ -63,8 +66,14 @@ export class TokenRate {
   readonly #loop: EventLoop
   readonly #small: Allowance
   readonly #large: Allowance
+  readonly #feedTurns: FeedTurns
   /** The cost of a small call's last read. No small deposit is less, because a request does not show a value's size. */
   #lastRead = 0
+  /**
+   * The deposit for a script, whose text does not show its run time. It starts high, so that a pipeline of slow scripts
+   * cannot start before the first is charged, and halves with each quicker one. It leaves half the balance to other calls.
+   */
+  #scriptCost: number
   /** What small calls have cost in a second, as of `atMs`. It decays exponentially. */
   readonly #pace = { perSecond: 0, atMs: 0 }
   /** When the next refusal, and the next renewal beyond the rate, is due. */
@@ -74,10 +83,17 @@ export class TokenRate {
     this.#loop = loop
     this.#small = new Allowance(perSecond, false, loop)
     this.#large = new Allowance(perSecond, true, loop)
+    this.#feedTurns = new FeedTurns(loop)
+    this.#scriptCost = perSecond / 2
   }
 
   get perSecond(): number {
     return this.#small.perSecond
+  }
+
+  /** The most keys in a page of a feed. A page that takes the token long to pay for would load the node in bursts. */
+  get feedPageKeysMax(): number {
+    return Math.min(RATED_PAGE_KEYS_MAX, Math.max(RATED_SLICE_KEYS, Math.floor(this.perSecond / 4)))
   }
 
   change(perSecond: number): void {
@@ -115,6 +131,9 @@ export class TokenRate {
     return pass ?? allowance.deposit(0)
   }
 
+  /** See `FeedTurns.take`. */
+  readonly takeFeedTurn = (): Promise<(work: number) => void> => this.#feedTurns.take(this.perSecond)
+
   /** Delays a refusal by up to `waitMs`, because callers that ignore its advice would load the node with refusals. */
   holdRefusal({ bytes = 0 }: RatedCall, waitMs: number): Promise<void> {
     return this.#spaceOut('refusal', REFUSAL_MS + bytes / REFUSED_BYTES_PER_MS, waitMs)
@@ -140,15 +159,21 @@ export class TokenRate {
     if (isRead) this.#lastRead = cost
   }
 
+  /** Charges the run time of a script. */
+  chargeScript(cost: number, pass?: Pass): void {
+    this.#scriptCost = Math.min(this.perSecond / 2, Math.max(cost, this.#scriptCost / 2))
+    this.charge(cost, pass, isLargeSize(cost, 0))
+  }
+
   #allowanceOf(call: RatedCall): Allowance {
     return isLarge(call) ? this.#large : this.#small
   }
 
-  /** A small call's estimate is the least that it can cost, so that it makes no other wait within the rate. */
+  /** A small call's estimate is the least that it is likely to cost, so that it makes no other wait within the rate. */
   #estimateOf(call: RatedCall): number {
-    const { kind, keys, bytes = 0, mayIdle } = call
+    const { kind, keys, bytes = 0, scripts = 0, mayIdle } = call
     if (mayIdle || kind === 'renewal') return 0
-    const least = (keys ?? 1) + bytes / BYTES_PER_UNIT
+    const least = (keys ?? 1) + bytes / BYTES_PER_UNIT + scripts * this.#scriptCost
     if (!isLarge(call)) return Math.max(least, this.#lastRead)
     return keys === undefined || kind === 'page' ? Math.max(least, PAGE_COST) : least
   }

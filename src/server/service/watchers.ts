@@ -5,6 +5,7 @@
 
 import type { GetOutcome, WrongBucketMode } from '../../dynamo/coordinator/operations.ts'
 import { asWritten } from '../../core/causality/touch.ts'
+import type { ChangesOutcome } from '../../extensions/watch/feed.ts'
 import type { NodeApi } from '../node/node.ts'
 import { checkNames, checkPrefix, checkRange, checkReady } from './checks.ts'
 import { countChanges, countRequest } from './costs.ts'
@@ -28,7 +29,6 @@ import {
   type WatchRequest,
   type WatchResult,
 } from './requests.ts'
-import { RATED_PAGE_KEYS_MAX } from './token-rate.ts'
 import { type WatcherKind as Kind, WatcherPlaces } from './watcher-places.ts'
 
 export type WatchersNode = Pick<NodeApi, 'watch' | 'changes'>
@@ -141,16 +141,18 @@ export class Watchers {
       const rate = this.#deps.access.rateOf(principal)
       const pass =
         firstPass ?? (rate && (await rate.waitToEnter({ kind: 'page', mayIdle: !hasMore }, () => !signal.aborted)))
-      const options = { bucket, cursor, lastEventId, prefix, shard, timeoutMs, skipsLost, hasRoomFor, signal }
-      const read = (ms: number) =>
-        this.#node.changes({ ...options, limit: rate ? Math.min(limit, RATED_PAGE_KEYS_MAX) : limit, waitMs: ms })
+      const options = { bucket, lastEventId, prefix, shard, timeoutMs, skipsLost, hasRoomFor, signal }
+      const pacing = rate && { tenant: principal.name, takeTurn: rate.takeFeedTurn }
+      const keysMax = Math.min(limit, rate?.feedPageKeysMax ?? limit)
+      const read = (from: string | null, ms: number): Promise<ChangesOutcome> =>
+        this.#node.changes({ ...options, cursor: from, limit: keysMax, waitMs: ms, pacing })
       // The first page has a deposit, which must not be held while it waits for a change.
       const looksFirst = firstPass !== undefined && waitMs > 0
       firstPass = undefined
-      let outcome = await read(looksFirst ? 0 : waitMs)
+      let outcome = await read(cursor, looksFirst ? 0 : waitMs)
       if (looksFirst && outcome.type === 'changes' && outcome.changes.length === 0 && !outcome.more) {
         pass?.end()
-        outcome = await read(waitMs)
+        outcome = await read(cursor && outcome.cursor, waitMs)
       }
       const rejection = this.#deps.access.authorize(principal, 'read', { operation: 'changes', bucket })
       if (rejection !== null || this.#isDraining) return rejection ?? DRAINING

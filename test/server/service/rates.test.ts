@@ -194,7 +194,7 @@ test('listings, snapshots, deletes, transactions, watches and feeds cost about o
     await costOf('POST', 'changes/b', { cursor, prefix: 'k' }),
     await costOf('DELETE', 'kv/b?prefix=k'),
   ]
-  expect(hundreds).toEqual([2, 4, 2, 1, 1, 2, 8])
+  expect(hundreds).toEqual([2, 4, 2, 1, 1, 1, 8])
 })
 
 test.each(['', '&values=true'])(
@@ -230,6 +230,7 @@ test('concurrent large listings and feed pages do not pass together, and small l
   // No deposit lapses and no wait ends, however long a listing takes.
   loop.after = () => {}
   vi.spyOn(rate, 'holdRefusal').mockResolvedValue()
+  vi.spyOn(rate, 'takeFeedTurn').mockResolvedValue(() => {})
   const passing = async (count: number, path: string): Promise<number> => {
     pay()
     const answers = await Promise.all(Array.from({ length: count }, () => ask('tenant', 'GET', path)))
@@ -239,7 +240,25 @@ test('concurrent large listings and feed pages do not pass together, and small l
   await ask('ops', 'POST', 'batch', puts(200))
   expect(await passing(4, 'kv/b?limit=1')).toBe(4)
   for (let round = 0; round < 2; round++) expect(await passing(16, 'kv/b?limit=200')).toBe(1)
-  expect(await passing(8, `changes/b?wait=10s&cursor=${cursor as unknown as string}`)).toBe(1)
+  // A page of the feed has 64 keys at this rate, so the second one leaves the debt.
+  expect(await passing(8, `changes/b?wait=10s&cursor=${cursor as unknown as string}`)).toBe(2)
+})
+
+test('each page of a tenant’s feed takes a turn, also when a write wakes its reader, and other tokens take none', async () => {
+  const { ask, puts, rate } = await serve()
+  const works: number[] = []
+  const turns = vi.spyOn(rate, 'takeFeedTurn').mockResolvedValue((work) => void works.push(work))
+  const { cursor } = (await ask('ops', 'GET', 'changes/b')).json()
+  const path = `changes/b?wait=30s&cursor=${cursor as unknown as string}`
+  const [own, other] = [ask('tenant', 'GET', path), ask('ops', 'GET', path)]
+  await vi.waitUntil(() => works.length >= 2)
+  await ask('ops', 'POST', 'batch', puts(1))
+  for (const page of [await own, await other]) expect(page.json()['changes']).toHaveLength(1)
+  // The last page has read one key, and has moved the cursor in its partition.
+  expect([works[0], works.at(-1)]).toEqual([0, 2])
+
+  turns.mockReturnValue(new Promise(() => {}))
+  expect((await ask('ops', 'GET', path)).json()['changes']).toHaveLength(1)
 })
 
 test('renewals and releases pass in debt and are counted, but no other write passes with them', async () => {

@@ -1,7 +1,9 @@
 // The decisions of a token's rate, for random mixes of calls on a fake clock.
 
+import { setImmediate } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { FEED_TURN_MS_MAX, FEED_WORK_PER_SECOND_MIN } from '../../../src/server/service/feed-turns.ts'
 import { type RatedCall, TokenRate } from '../../../src/server/service/token-rate.ts'
 
 const RATE = 1000
@@ -9,6 +11,7 @@ const STEP_MS = 50
 const STEP_COST = (RATE * STEP_MS) / 1000
 const SMALL: RatedCall = { kind: 'keys' }
 const PAGE: RatedCall = { kind: 'page' }
+const SCRIPT: RatedCall = { kind: 'keys', scripts: 1 }
 const OPTIONS = { numRuns: 40 }
 
 function world() {
@@ -20,6 +23,8 @@ function world() {
   return {
     rate,
     spent,
+    after,
+    now: (): number => nowMs,
     step: (): void => {
       nowMs += STEP_MS
       const due = timers.filter(({ atMs }) => atMs <= nowMs)
@@ -113,6 +118,55 @@ test('beside small calls of up to the full rate, a large call passes at about th
       expect(run(PAGE, 1)).toBe(false)
       goOn(0.2 * toldMs + STEP_MS)
       expect(run(PAGE, 1)).toBe(true)
+    }),
+    OPTIONS,
+  )
+})
+
+test('slow scripts start two at a time until they are paid for, and quick ones soon start together', async () => {
+  await fc.assert(
+    fc.property(fc.integer({ min: RATE, max: 100 * RATE }), (slowCost) => {
+      const { rate, step } = world()
+      const start = () => Array.from({ length: 100 }, () => rate.tryEnter(SCRIPT)).filter((pass) => pass !== null)
+      const runAll = (cost: number): number => {
+        const passes = start()
+        for (const pass of passes) rate.chargeScript(cost, pass)
+        for (const pass of passes) pass.end()
+        while (rate.debtMsOf(PAGE) + rate.debtMsOf(SMALL) > 0) step()
+        for (let at = 0; at < 1000; at += STEP_MS) step()
+        return passes.length
+      }
+      expect([runAll(slowCost), runAll(slowCost)]).toEqual([2, 2])
+      expect([runAll(3), runAll(3), runAll(3)]).toEqual([2, 8, 100])
+    }),
+    { numRuns: 5 },
+  )
+})
+
+test('one script that runs, however slow the last one was, makes no other call wait', () => {
+  const { rate } = world()
+  rate.chargeScript(10 * RATE)
+  expect(rate.tryEnter(SCRIPT)).not.toBeNull()
+  expect(rate.tryEnter(SMALL)).not.toBeNull()
+})
+
+test('feed pages start in order and within their work a second, and a slow page holds up no other for long', async () => {
+  const page = fc.record({ work: fc.integer({ min: 0, max: 512 }), isSlow: fc.boolean() })
+  await fc.assert(
+    fc.asyncProperty(fc.array(page, { minLength: 1, maxLength: 20 }), async (pages) => {
+      const { rate, step, after, now } = world()
+      const startedAt: number[] = []
+      for (const [at, { work, isSlow }] of pages.entries())
+        void rate.takeFeedTurn().then((end) => {
+          expect(startedAt.push(now())).toBe(at + 1)
+          return isSlow ? after(5000, () => end(work)) : end(work)
+        })
+      for (await setImmediate(); startedAt.length < pages.length; await setImmediate()) step()
+      for (const [at, { work, isSlow }] of pages.slice(0, -1).entries()) {
+        const dueMs = isSlow ? FEED_TURN_MS_MAX : Math.floor((1000 * work) / FEED_WORK_PER_SECOND_MIN)
+        expect(startedAt[at + 1] - startedAt[at]).toBe(STEP_MS * Math.ceil(dueMs / STEP_MS))
+      }
+      expect(rate.debtMsOf(PAGE)).toBe(0)
     }),
     OPTIONS,
   )

@@ -114,8 +114,12 @@ export async function refuseWatcher(
   throw refusalOfWatcher(refusal)
 }
 
-/** A request waits for at most a quarter of its timeout. */
+/**
+ * A request waits for at most a quarter of its timeout. The fraction of its arrival time is a jitter, which keeps callers
+ * that have reached the limit together from being refused, and returning, together.
+ */
 function holdMsLeft({ headers, query, routedAtMs }: FastifyRequest): number {
   const timeoutMs = readOption(OPTIONS.timeoutMs, headers, query as OptionQuery) ?? Infinity
-  return Math.max(0, routedAtMs + Math.min(HOLD_MS_MAX, timeoutMs / 4) - performance.now())
+  const holdMs = Math.min(HOLD_MS_MAX, timeoutMs / 4) * (1 - (routedAtMs % 1) / 4)
+  return Math.max(0, routedAtMs + holdMs - performance.now())
 }

@@ -47,7 +47,7 @@ const QUOTAS = [
 
 const RATES = [
   'While a token is in debt, its large requests get 429 `rate-limited`: listings, deletes by prefix, pages of a feed, and requests or batches of over 64 KiB or 100 keys. Its other requests are refused only if they alone exceed the rate. They go first, but large ones get at least a tenth of the rate, and `Retry-After` assumes that the small ones keep their pace. Reading a value of over 64 KiB counts as a large request, unless the token is already in debt.',
-  'With a rate, a page of a feed, of a snapshot or with `lines` has at most 256 keys. Open event streams are slowed instead of refused. Frequent refusals are held for up to 1 s, or a quarter of the request’s timeout.',
+  'With a rate, a page of a feed, of a snapshot or with `lines` has at most 256 keys, and that of a feed fewer at a rate below 1,024. Open event streams are slowed instead of refused. Frequent refusals are held for up to 1 s, or a quarter of the request’s timeout.',
   'Renewals and releases of locks and leases count, but are never refused. Nor is any other touch or delete with an ETag in an atomic bucket, which looks the same. While small requests exceed the rate, a node passes 200 of them a second, and holds each further one for up to 250 ms, or a quarter of its timeout. Of a refused batch of up to 64 KiB, 16 pass, and a larger one gets 429.',
 ]
 
