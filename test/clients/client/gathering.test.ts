@@ -327,9 +327,10 @@ describe('the size of values', () => {
     expect(sizes.gatheringOf(operation)).toBe('reading')
   })
 
-  test('does not let a read with a context gather', () => {
+  test('does not let a read with a context gather, nor an increment', () => {
     const sizes = new ValueSizes()
     sizes.note(get, found(100))
     expect(sizes.gatheringOf({ ...get, context: 'seen' })).toBeUndefined()
+    expect(sizes.gatheringOf({ ...get, op: 'increment' })).toBeUndefined()
   })
 })

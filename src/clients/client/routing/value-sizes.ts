@@ -28,6 +28,8 @@ export class ValueSizes {
     if ((content?.bytes.length ?? 0) > GATHERED_BYTES_MAX) return undefined
     // A read with a context shares no message between nodes.
     if (op === 'get' && context !== undefined) return undefined
+    // A node without a copy would forward each increment on its own.
+    if (op === 'increment') return undefined
     if (isBlindWrite(operation)) return 'blind'
     return (this.#meanBytes.get(bucket) ?? Infinity) <= GATHERED_BYTES_MAX ? 'reading' : undefined
   }

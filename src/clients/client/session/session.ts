@@ -9,7 +9,7 @@ import { ContendedKeys } from '../routing/contended-keys.ts'
 import { ContextMemory } from './context-memory.ts'
 import { AuthError, ClosedError, type QuorateError, UnavailableError } from '../errors/errors.ts'
 import type { GatheredRoute } from '../routing/gathering.ts'
-import { HotReads } from '../routing/hot-reads.ts'
+import { FrequentKeys } from '../routing/frequent-keys.ts'
 import { type HttpRequest, type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import { CallQueues } from './call-queues.ts'
 import { type Failure, hasCondition, isLinearizable, type Operation, type Result, type Success } from '../operations.ts'
@@ -52,7 +52,8 @@ export class Session {
   readonly #failsFast: boolean
   readonly #sender: Sender
   readonly #guardDeps: GuardDeps
-  readonly #hotReads = new HotReads()
+  readonly #hotReads = new FrequentKeys()
+  readonly #hotIncrements = new FrequentKeys()
   readonly #contendedKeys = new ContendedKeys()
   readonly #valueSizes = new ValueSizes()
   #calls = 0
@@ -180,7 +181,7 @@ export class Session {
     const stays = this.topology.discovers && staysWithSilentPrimary(operation, settings)
     const guard = op === 'get' ? null : new WriteGuard(this.#guardDeps, operation)
     const isConditional = hasCondition(operation)
-    const joins = mayJoin(operation, settings) && !(isConditional && this.#contendedKeys.has(operation, clock.now()))
+    const joins = mayJoin(operation, settings) && !this.#meetsOtherWrites(operation)
     const gathers = joins && !stays ? this.#valueSizes.gatheringOf(operation) : undefined
     const route: GatheredRoute = { bucket, key, n: settings?.n, joins, stays, gathers }
     const leaseReads: Promise<Result>[] | null = op === 'get' && operation.leaseMs !== undefined ? [] : null
@@ -260,6 +261,12 @@ export class Session {
     return followsMode(operation) && !call.isInDoubt ? 'later' : 'fail'
   }
 
+  /** Whether other clients are likely to write the key too, so that all the writes should meet at one node. */
+  #meetsOtherWrites(operation: Operation): boolean {
+    if (operation.op === 'increment') return this.#hotIncrements.note(operation.bucket, operation.key)
+    return hasCondition(operation) && this.#contendedKeys.has(operation, clock.now())
+  }
+
   /** The guarantee alone does not tell: in a bucket that reads one replica, an exact condition is `eventual` too. */
   #noteCondition({ bucket, r }: Operation, receipt: Receipt | null): void {
     if (receipt?.guarantee !== 'eventual') return
@@ -301,16 +308,16 @@ export class Session {
 /**
  * Whether the operation may go to any primary replica, to share a batch with other calls (`routing/affinity.ts`).
  *
- * Atomic writes, changes of data types and lease requests may not, because they are cheapest on the key's first primary
- * replica. Neither may any other call in a bucket with eviction, the only kind that has leases: a replica keeps the
- * keys that are read through it, so a cache holds most if each key is read through one replica.
+ * Atomic writes, changes of sets and maps, and lease requests may not, because they are cheapest on the key's first
+ * primary replica. Neither may any other call in a bucket with eviction, the only kind that has leases: a replica
+ * keeps the keys that are read through it, so a cache holds most if each key is read through one replica.
  */
 function mayJoin(operation: Operation, settings: KnownSettings | undefined): boolean {
   const { op, content } = operation
   if (settings === undefined || settings.evicts || (content?.bytes.length ?? 0) > JOINED_BYTES_MAX) return false
   if (settings.isAtomic) return op === 'get'
   if (hasCondition(operation) && !settings.keepsVersions) return false
-  return usesMajorities(operation, settings) && op !== 'increment' && op !== 'update'
+  return usesMajorities(operation, settings) && op !== 'update'
 }
 
 /**
