@@ -23,7 +23,7 @@ export async function probeTransactions(probe: NodeProbe): Promise<void> {
   await run('with a stale condition', 'atomic', [{ op: 'delete', key: 'tx-a', ifMatch: '"stale"' }])
   await run('with a malformed operation', 'atomic', [{ op: 'check', key: 'tx-a' }])
   await run('in another mode', 'lww', ops)
-  const tooMany = Array.from({ length: 257 }, (_, index) => ({ op: 'get', key: `tx-${index}` }))
+  const tooMany = Array.from({ length: 1001 }, (_, index) => ({ op: 'get', key: `tx-${index}` }))
   await run('with too many keys', 'atomic', tooMany)
 }
 

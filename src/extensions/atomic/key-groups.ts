@@ -3,8 +3,8 @@
 
 /** The expected size of the values of one group. */
 const GROUP_BYTES = 4 * 2 ** 20
-/** The hard limit on the values of one group, however wrong the estimates are. */
-const GROUP_BYTES_MAX = 64 * 2 ** 20
+/** The hard limits on the values of one group if the estimates are wrong, and if even this node's copies are stale. */
+const GROUP_BYTES_MAX = { estimated: 64 * 2 ** 20, stale: 256 * 2 ** 20 } as const
 /**
  * Until a transaction has seen `SAMPLES_MIN` values, it assumes that an unknown one has at least `ASSUMED_SHARE` of the
  * maximum value size.
@@ -50,12 +50,13 @@ export class KeyGroups {
   }
 
   of(keys: readonly string[]): Iterable<readonly string[]> {
-    const keysMax = Math.ceil(GROUP_BYTES_MAX / this.#valueBytesMax)
+    const keysMax = Math.ceil(GROUP_BYTES_MAX.stale / this.#valueBytesMax)
     return groupsOf(keys, keysMax, (key) => this.#ownBytesOf(key) ?? this.#assumedBytes())
   }
 
   #assumedBytes(): number {
     const unseenBytes = this.#samples < SAMPLES_MIN ? this.#valueBytesMax * ASSUMED_SHARE : 0
-    return Math.max(this.#largestBytes, unseenBytes)
+    const leastBytes = this.#valueBytesMax * (GROUP_BYTES / GROUP_BYTES_MAX.estimated)
+    return Math.max(this.#largestBytes, unseenBytes, leastBytes)
   }
 }

@@ -6,6 +6,9 @@
 // because that needs the vote of one of the two. Without the last look, this node could have voted meanwhile for a later
 // write of one key, which others may have seen before the vote for another key was chosen.
 //
+// More keys than one message holds are confirmed twice. A vote never returns once it is replaced, so the peer held all
+// of them between the two passes.
+//
 // A key without a register may have been written and swept in between, which the acceptor's sweep stamp would show.
 
 import { holds, type KeyState } from '../../core/causality/key-state.ts'
@@ -13,7 +16,7 @@ import type { KeyName } from '../../core/ring/partition.ts'
 import { type KeyPlan, keyNameIn } from '../../dynamo/coordinator/plan.ts'
 import { nearFirst } from '../../dynamo/coordinator/read/read-targets.ts'
 import { readBatchOf } from '../../dynamo/coordinator/replicas/batch-requests.ts'
-import { BATCH_KEYS_MAX } from '../../support/protocol/batch-messages.ts'
+import { BATCH_KEYS_MAX, type ReadBatchRequest } from '../../support/protocol/batch-messages.ts'
 import type { CommandTally } from '../key-commands/job.ts'
 import { majorityOf } from './model/paxos.ts'
 import { decodeRegister, type Register } from './model/register.ts'
@@ -42,8 +45,6 @@ export async function readWithPeer(
   keys: readonly string[],
   bytesMax: number,
 ): Promise<PairRead | null> {
-  // The peer's step is one message.
-  if (keys.length > BATCH_KEYS_MAX) return null
   const names = keys.map((key) => keyNameIn(plan, key))
   const quorums = quorumsOfAll(deps, plan, names)
   const votes = quorums.length === 0 ? null : ownVotes(deps, names, bytesMax, true)
@@ -68,14 +69,21 @@ async function confirmingQuorum(
   const { replicas, clock, hedgeMs } = deps
   const configVersion = replicas.configVersionOf(name.bucket)
   if (configVersion === null) return null
+  const requests: ReadBatchRequest[] = []
+  for (let at = 0; at < votes.length; at += BATCH_KEYS_MAX)
+    requests.push(readBatchOf(votes.slice(at, at + BATCH_KEYS_MAX), configVersion, true))
+  const confirms = async (peer: string, request: ReadBatchRequest): Promise<boolean> => {
+    const budgetMs = Math.max(1, Math.min(hedgeMs, deadlineAt - clock.monotonic()))
+    const reply = await replicas.request(peer, request, { budgetMs, trace: options.trace ?? null })
+    return reply.type === 'read-batch' && request.keys.every((_, at) => reply.results[at] === true)
+  }
+  const confirmsAll = async (peer: string): Promise<boolean> =>
+    !(await Promise.all(requests.map((request) => confirms(peer, request)))).includes(false)
   for (const quorum of quorums) {
     const [, peer] = quorum
     if (peer === undefined) return quorum
-    const budgetMs = Math.max(1, Math.min(hedgeMs, deadlineAt - clock.monotonic()))
-    const request = readBatchOf(votes, configVersion, true)
-    const reply = await replicas.request(peer, request, { budgetMs, trace: options.trace ?? null })
     // Right after a write, one of the peers may not have synced its vote yet.
-    if (reply.type !== 'read-batch' || !votes.every((_, at) => reply.results[at] === true)) continue
+    if (!(await confirmsAll(peer)) || (requests.length > 1 && !(await confirmsAll(peer)))) continue
     const { membersDigest, settingsVersion } = replicas.configVersionOf(name.bucket) ?? {}
     if (membersDigest !== configVersion.membersDigest || settingsVersion !== configVersion.settingsVersion) return null
     const names = votes.map((vote) => vote.name)

@@ -69,6 +69,7 @@ export function bodyOf(
     valueBytesMax,
     growthBytesMax,
     exempt: options.exempt,
+    hasFallback: options.hasFallback,
     storedOnly: options.storedOnly,
     commitMs,
     token,

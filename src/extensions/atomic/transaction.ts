@@ -10,10 +10,11 @@
 
 import { growsTooMuch } from '../../core/quota.ts'
 import type { TransactionTooLarge, TransactOptions } from './model/operations.ts'
-import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
+import { type KeyPlan, keyNameIn } from '../../dynamo/coordinator/plan.ts'
 import { isSmallerCollection } from '../key-commands/model/collections.ts'
-import { hasTagOf, type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from './model/lock.ts'
+import { hasTagOf, type Lock, LOCK_ID_BYTES, NO_WRITES, type Write, writtenBytesOf } from './model/lock.ts'
 import { aged, asRetry, type Command } from './model/proposal.ts'
+import { decodeRegister } from './model/register.ts'
 import {
   afterExpiry,
   type Cell,
@@ -51,6 +52,8 @@ export interface TransactionBody
   /** The keys that are checked. Their values count as read, because a lock rewrites them. */
   readonly checks: ReadonlySet<string>
   readonly mayWrite: boolean
+  /** See `TransactOptions`. */
+  readonly hasFallback?: boolean | undefined
   /** Whether `compute` may store a new value. */
   readonly mayAddData: boolean
   /** The limit on each value, and on all new values together. */
@@ -159,6 +162,7 @@ export class Transaction {
 
   async run(): Promise<TransactionEnd> {
     const { locks, background } = this.#deps
+    if (this.#body.hasFallback && this.#areOwnCopiesTooLarge()) return READS_TOO_LARGE
     const unlocked = this.#triesWithoutLocks() ? await this.#runWithoutLocks() : null
     if (unlocked !== null) return unlocked
     if (this.#body.keys.length === 0) {
@@ -177,6 +181,16 @@ export class Transaction {
       const failure = this.#startsOver(end.reply) ? await this.#waitFor(attempt.obstacle, end.reply) : end.reply
       if (failure !== null) return { type: 'failed', reply: { ...failure, mayApply: this.#doubt !== null } }
     }
+  }
+
+  #areOwnCopiesTooLarge(): boolean {
+    let bytes = 0
+    for (const key of this.#body.reads) {
+      const { register } = this.#deps.acceptor.held(keyNameIn(this.#plan, key))
+      bytes += (register && decodeRegister(register).value?.content.bytes.length) ?? 0
+      if (bytes > READ_BYTES_MAX) return true
+    }
+    return false
   }
 
   /**
@@ -465,7 +479,8 @@ export class Transaction {
     const isAnchorKept = writes.get(lock.anchor)?.keepsContent ?? true
     const anchorBytes = cells.get(lock.anchor)?.value?.content.bytes.length ?? 0
     const keptBytes = isAnchorKept ? anchorBytes : 0
-    const bytesMax = Math.min(valueBytesMax, ANCHOR_BYTES_MAX - keptBytes)
+    const keyAndMetaBytes = writtenBytesOf([{ writes }]) - bytes
+    const bytesMax = Math.min(valueBytesMax, ANCHOR_BYTES_MAX - keptBytes - keyAndMetaBytes)
     if (bytes > bytesMax)
       return { type: 'transaction-too-large', detail: `a transaction writes at most ${bytesMax} bytes (got ${bytes})` }
     if (growthBytesMax !== undefined && exceedsQuota(attempt, writes, growthBytesMax, exempt))

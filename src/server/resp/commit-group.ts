@@ -19,7 +19,10 @@ import { GroupCells } from './group-cells.ts'
 import type { Target } from './key-operation.ts'
 import { COMMIT_GROUP_MS, COMMIT_MS } from './limits.ts'
 
-export interface Commit extends Pick<TransactRequest, 'onlyOverwrites' | 'isReadOnly' | 'unlockedKeys'> {
+export interface Commit extends Pick<
+  TransactRequest,
+  'onlyOverwrites' | 'hasFallback' | 'isReadOnly' | 'unlockedKeys'
+> {
   readonly target: Target
   readonly keys: readonly string[]
   /** No run starts after this time, which is on the clock of `performance.now`. */

@@ -1,5 +1,7 @@
 // The limits of the Redis-protocol front end. Those that apply to every protocol are in service/limits.ts.
 
+import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
+
 const KIB = 1024
 const MIB = 1024 * KIB
 
@@ -20,7 +22,12 @@ export const UNAUTHENTICATED_BULK_BYTES_MAX: number = 16 * KIB
 
 export const TRANSACTION_COMMANDS_MAX = 10_000
 /** The most times that a transaction runs its scripts to find their keys. Each run finds at least one key. */
-export const TRANSACTION_RUNS_MAX = 300
+export const TRANSACTION_RUNS_MAX: number = TRANSACTION_KEYS_MAX + 50
+/**
+ * MGET, MSET, DEL and the like are a transaction up to this many keys. They promise nothing beyond it, where a
+ * transaction would take twice the work, and would lock all keys of a read that meets a write.
+ */
+export const SEPARABLE_KEYS_MAX = 256
 /** A run that starts just before the time is up gets this long to commit, so that its outcome is known. */
 export const COMMIT_MS = 1000
 /**

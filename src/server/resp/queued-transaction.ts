@@ -6,7 +6,7 @@
 // an array. So a refusal appears only in that array: in a batch as the reply to the refused command, and otherwise as
 // the reply to every command.
 
-import { BULK_PUTS_MIN, bulkOf } from '../../extensions/key-commands/model/bulk.ts'
+import { type Bulk, BULK_PUTS_MIN, bulkOf } from '../../extensions/key-commands/model/bulk.ts'
 import { STAT } from '../../extensions/key-commands/model/steps.ts'
 import { STEPS_MAX, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { nameOfKey } from '../../support/binary-keys.ts'
@@ -35,7 +35,7 @@ import {
   runOperations,
   type JobBody,
 } from './execution.ts'
-import { TOO_MANY_KEYS } from './failures.ts'
+import { mayWorkKeyByKey, OverQuota, TOO_MANY_KEYS } from './failures.ts'
 import { joinSteps } from './joined-steps.ts'
 import { isRead, type KeyOperation, type Result, type Target } from './key-operation.ts'
 import {
@@ -84,7 +84,7 @@ const UNSUPPORTED_COMMAND = writing(-1, () => planWith(null))
 type Path =
   | { readonly type: 'by-key' }
   | { readonly type: 'plain-batch' }
-  | { readonly type: 'several-keys'; readonly areKeysKnown: boolean; readonly onlyOverwrites?: boolean }
+  | { readonly type: 'several-keys'; readonly areKeysKnown: boolean; readonly bulk: Bulk | null }
   | { readonly type: 'refused'; readonly refusal: ReplyError }
 
 /** Why the commands cannot run as one atomic command on one key, and the reply if no other path takes them. */
@@ -149,9 +149,9 @@ export class QueuedTransaction {
     const path = this.#pathOf(watch)
     switch (path.type) {
       case 'by-key':
-        return this.#byKey(watch)
+        return this.#onEachKey(watch)
       case 'several-keys':
-        return this.#onSeveralKeys(watch, path.areKeysKnown, path.onlyOverwrites)
+        return this.#onSeveralKeys(watch, path.areKeysKnown, path.bulk)
       case 'plain-batch':
         return this.#asPlainBatch()
       case 'refused':
@@ -202,17 +202,17 @@ export class QueuedTransaction {
       const needsCopies =
         hasTransactions(bucket, this.#shared) &&
         (!this.#areKeysKnown() || this.#mayUseLostKey() || (watch !== null && this.#shared.databases.isStandby(bucket)))
-      return needsCopies ? { type: 'several-keys', areKeysKnown: false } : { type: 'by-key' }
+      return needsCopies ? { type: 'several-keys', areKeysKnown: false, bulk: null } : { type: 'by-key' }
     }
     if (this.#allowsPlainBatch(watch)) return { type: 'plain-batch' }
     if (obstacle.cause === 'scan' || !hasTransactions(bucket, this.#shared))
       return { type: 'refused', refusal: obstacle.refusal }
     const bulk = watch === null ? this.#bulk() : null
     if (bulk === 'oversized') return { type: 'by-key' }
-    return { type: 'several-keys', areKeysKnown: this.#areKeysKnown(), onlyOverwrites: bulk === 'puts' }
+    return { type: 'several-keys', areKeysKnown: this.#areKeysKnown(), bulk }
   }
 
-  #bulk(): ReturnType<typeof bulkOf> {
+  #bulk(): Bulk | null {
     if (this.#heldWords < 2 * BULK_PUTS_MIN || this.#queued.some(({ command }) => command.kind !== 'key')) return null
     const operations = this.#queued.flatMap((queued) => (this.#partOf(queued, 'by-key') as CommandPlan).operations)
     const areReads = this.#queued.every(({ command }) => command.kind === 'key' && command.access === 'readonly')
@@ -240,7 +240,7 @@ export class QueuedTransaction {
     return exclusiveJob((env) => runBatch(parts, env, mayScan))
   }
 
-  #onSeveralKeys(watch: Watch | null, areKeysKnown: boolean, onlyOverwrites = false): Job | { readonly reply: Reply } {
+  #onSeveralKeys(watch: Watch | null, areKeysKnown: boolean, bulk: Bulk | null): Job | { readonly reply: Reply } {
     const { principal, bucket } = this.#client.target
     const mayWrite = this.#shared.databases.mayWrite(bucket, principal)
     const named = new Set(watch?.revisions.keys())
@@ -266,20 +266,37 @@ export class QueuedTransaction {
       return { reply: this.#refused(refusal) }
     }
     const keys = [...named.union(declared)]
+    const hasFallback = bulk === 'wide' || bulk === 'wide-puts'
     const body: JobBody = async (env) => {
       const watched = isWrite ? watch?.revisions : undefined
-      const replies = await runTransaction({ commands, keys, isWrite, watched, onlyOverwrites }, env)
+      const work = { commands, keys, isWrite, watched, onlyOverwrites: bulk === 'puts', hasFallback }
+      let replies
+      try {
+        replies = await runTransaction(work, env)
+      } catch (error) {
+        // A quota would refuse some of the single puts too, and leave the others.
+        const isFinal = bulk === 'wide-puts' && error instanceof OverQuota
+        if (hasFallback && !isFinal && mayWorkKeyByKey(error)) return this.#byKey(null).body(env)
+        throw error
+      }
       if (replies === null || (!isWrite && (await watch?.hasChanged(env)))) return NULL_ARRAY
       const results = replies.values()
       const pending = plans.map((plan) => pendingOf(plan ?? planWith(results.next().value as Reply), []))
       return buildAll(pending, env)
     }
-    const job = areKeysKnown ? jobOnKeys(keys, body, this.#shared) : exclusiveJob(body)
+    // A body that may go on key by key must not hold their queues.
+    const job = areKeysKnown && !hasFallback ? jobOnKeys(keys, body, this.#shared) : exclusiveJob(body)
     return this.#refusing(job)
   }
 
-  /** Runs the steps on each key as one operation. There is one key, or none, unless the MULTI is a bulk call. */
-  #byKey(watch: Watch | null): Job {
+  #onEachKey(watch: Watch | null): Job {
+    const { body, wholes } = this.#byKey(watch)
+    const reservedBytes = reservedBytesOf(wholes, this.#shared)
+    return this.#refusing(wholes.length > 1 ? exclusiveJob(body) : concurrentJob(body, wholes.length, reservedBytes))
+  }
+
+  /** Joins the steps on each key into one operation. There is one key, or none, unless the MULTI is a bulk call. */
+  #byKey(watch: Watch | null): { readonly body: JobBody; readonly wholes: readonly KeyOperation[] } {
     const plans = this.#queued.map((queued) => this.#partOf(queued, 'by-key') as CommandPlan)
     const guards = Array.from(watch?.revisions ?? [], ([key, revision]): KeyOperation => ({
       key,
@@ -304,8 +321,7 @@ export class QueuedTransaction {
         env,
       )
     }
-    const reservedBytes = reservedBytesOf(wholes, this.#shared)
-    return this.#refusing(wholes.length > 1 ? exclusiveJob(body) : concurrentJob(body, wholes.length, reservedBytes))
+    return { body, wholes }
   }
 
   /** Makes a refusal of the whole job the reply to every command. */

@@ -31,7 +31,8 @@ export { STEPS_MAX } from '../../extensions/atomic/model/proposal.ts'
 /** Limits the values in an atomic command's steps, and those in its results. Each side must fit into a frame. */
 export const STEP_BYTES_MAX: number = 16 * 1024 * 1024
 
-export const TRANSACTION_KEYS_MAX = 256
+export { NARROW_KEYS_MAX } from '../../extensions/atomic/model/operations.ts'
+export const TRANSACTION_KEYS_MAX = 1000
 export const TRANSACTION_OPS_MAX = 1000
 
 /** Keys in one page of a listing. */

@@ -186,6 +186,8 @@ export interface TransactRequest
   /** See `TransactOptions`. */
   readonly onlyOverwrites?: boolean | undefined
   /** See `TransactOptions`. */
+  readonly hasFallback?: boolean | undefined
+  /** See `TransactOptions`. */
   readonly commitMs?: number
   /** See `TransactOptions`. */
   readonly isReadOnly?: boolean | undefined

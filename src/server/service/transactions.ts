@@ -47,7 +47,7 @@ export function transactOptions(
 ): TransactOptions | TransactionTooLarge | Rejected {
   const { principal, bucket, ops: requested = [], program, onlyOverwrites, commitMs, arrivedBeforeDrain } = request
   const { valueBytesMax } = deps.limits
-  const { isReadOnly, unlockedKeys } = request
+  const { isReadOnly, unlockedKeys, hasFallback } = request
   const keys = [...new Set(request.keys ?? requested.map(({ key }) => key))].sort()
   const isWrite = mayWrite({ ops: requested, program, isReadOnly })
   const bytes = requested.reduce((sum, one) => sum + (one.op === 'put' ? one.content.bytes.length : 0), 0)
@@ -75,7 +75,13 @@ export function transactOptions(
     ops.push({ ...options, op: one.op, precondition: one.precondition })
   }
   const key = keys.find((one) => !unlockedKeys?.has(one)) ?? keys[0]
-  const ofProgram = program && { program: countingDeletions(program), onlyOverwrites, isReadOnly, unlockedKeys }
+  const ofProgram = program && {
+    program: countingDeletions(program),
+    onlyOverwrites,
+    isReadOnly,
+    unlockedKeys,
+    hasFallback,
+  }
   return key === undefined ? NO_KEYS : { bucket, key, keys, ops, valueBytesMax, commitMs, timeoutMs: 0, ...ofProgram }
 }
 

@@ -258,7 +258,7 @@ describe('in a group', () => {
       return add(tx)
     }
     const narrower = ['a', 'b', 'c', 'd', 'e'].map((prefix) => wide(prefix, 60))
-    const [tooWide, ...others] = inLine(bucket, wide('x', 256), ...narrower)
+    const [tooWide, ...others] = inLine(bucket, wide('x', 1000), ...narrower)
     await expect(tooWide).rejects.toMatchObject({ code: 'transaction-too-large', outcome: 'not-applied' })
     expect(new Set(await Promise.all(others))).toEqual(new Set([1, 2, 3, 4, 5]))
   })

@@ -5,6 +5,7 @@ import { createCache } from 'cache-manager'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { RawClient, Wire, Word } from '../../../scripts/harness/raw-redis-client.ts'
 import { singlesOf } from '../../../src/dynamo/coordinator/calls.ts'
+import { Locks } from '../../../src/extensions/atomic/locks.ts'
 import { RECEIPT } from '../http/in-memory-node.ts'
 import { InMemoryPorts } from './in-memory-ports.ts'
 
@@ -37,8 +38,8 @@ async function expectRefusal(commands: readonly Command[]): Promise<void> {
   expect(await exec(commands)).toEqual(commands.map((): unknown => expect.stringMatching(/^-TOOLARGE /)))
 }
 
-test('SETs with their expiries, reads and deletes run beyond 256 keys, each with its own reply', async () => {
-  const keys = keysOf(257)
+test('SETs with their expiries, reads and deletes run beyond 1,000 keys, each with its own reply', async () => {
+  const keys = keysOf(1001)
   const sets = keys.map((key, at) => [`SET ${key} ${at}`, `SET ${key} ${at} EX 50`, `SETEX ${key} 50 ${at}`][at % 3]!)
   expect(await exec([...sets, ...each(keys, 'EXPIRE $ 9000')])).toEqual([...each(keys, '+OK'), ...each(keys, ':1')])
   expect(await client.send('TTL', keys[256]!)).toMatch(/^:(?:9000|8\d{3})$/)
@@ -51,26 +52,67 @@ test('SETs with their expiries, reads and deletes run beyond 256 keys, each with
 })
 
 test('an expiry that has passed does not keep the other SETs from running', async () => {
-  const keys = keysOf(257)
+  const keys = keysOf(1001)
   await exec([...each(keys, 'SET $ 1'), `SET ${keys[0]} 1 PXAT 1`, `EXPIRE ${keys[1]} 0`])
-  expect(await client.send('EXISTS', ...keys)).toBe(':255')
+  expect(await client.send('EXISTS', ...keys)).toBe(':999')
 })
 
 test('the commands on one key take effect together', async () => {
-  const keys = keysOf(257)
+  const keys = keysOf(1001)
   const { asked } = ports.nodes[0]!
   asked.length = 0
   await exec([...each(keys, 'SET $ 1'), ...each(keys, 'EXPIRE $ 100')])
   expect(asked).toMatchObject(keys.map(() => ({ steps: [{ op: 'put' }, { op: 'touch' }] })))
 })
 
-test('up to 256 keys are one transaction', async () => {
-  const keys = keysOf(256)
+test('up to 1,000 keys are one transaction', async () => {
+  const keys = keysOf(1000)
   for (const command of ['SET $ 1', 'GET $', 'DEL $']) {
     ports.takeTransactions(0)
     await exec(each(keys, command, command))
     expect(ports.takeTransactions(0)).toMatchObject([{ keys: keys.toSorted() }])
   }
+})
+
+test('of two MULTIs that set the same 300 keys through different nodes, one wins whole', async () => {
+  const keys = keysOf(300)
+  const rival = await ports.connect(1)
+  for (let round = 0; round < 3; round++) {
+    await Promise.all([exec(each(keys, 'SET $ a')), rival.pipeline('MULTI', ...each(keys, 'SET $ b'), 'EXEC')])
+    expect(new Set(await exec(each(keys, 'GET $'))).size).toBe(1)
+  }
+})
+
+test('a bulk call on 300 keys runs key by key if their new or stored values are too large', async () => {
+  await using own = await InMemoryPorts.start()
+  client = await own.connect(0)
+  const keys = keysOf(300)
+  const value = 'v'.repeat(60_000)
+  const locks = vi.spyOn(Locks.prototype, 'send')
+  for (const [command, reply] of [
+    ['DEL $', ':1'],
+    ['SET $ 1', '+OK'],
+  ] as const) {
+    expect(await exec(keys.map((key) => ['SET', key, value]))).toEqual(each(keys, '+OK'))
+    expect(await exec(each(keys, 'STRLEN $'))).toEqual(each(keys, ':60000'))
+    expect(await exec(each(keys, command))).toEqual(each(keys, reply))
+  }
+  expect(locks).not.toHaveBeenCalled()
+})
+
+test.for([
+  ['storage-full', 'DEL $', ':0'],
+  ['bucket-full', 'DEL $', ':0'],
+  ['bucket-full', 'SET $ 1', expect.stringMatching(/^-OOM .*nothing was written/)],
+] as const)('if its transaction gets %s, %s on 300 keys runs key by key unless it adds data', async (given) => {
+  const [type, command, reply] = given
+  const keys = keysOf(300)
+  const { coordinator } = ports.nodes[0]!
+  vi.spyOn(coordinator, 'run').mockImplementationOnce(([call]) =>
+    call!.resolve({ type, outcome: 'not-applied', receipt: RECEIPT } as never),
+  )
+  expect([await exec(each(keys, command))].flat()[0]).toEqual(reply)
+  expect(await client.send('EXISTS', ...keys)).toBe(':0')
 })
 
 test.for([
@@ -82,14 +124,14 @@ test.for([
   'SET $ 1 KEEPTTL',
   'EXPIRE other 5',
   'EVAL return 0',
-])('SETs of over 256 keys are refused beside %s', async (other) => {
-  const keys = keysOf(257)
+])('SETs of over 1,000 keys are refused beside %s', async (other) => {
+  const keys = keysOf(1001)
   await expectRefusal([...each(keys, 'SET $ 1'), other.replace('$', keys[0]!)])
   expect(await client.send('EXISTS', ...keys)).toBe(':0')
 })
 
 test('reads beside deletes, and a bulk call after WATCH, are refused', async () => {
-  const keys = keysOf(257)
+  const keys = keysOf(1001)
   await expectRefusal(each(keys, 'GET $', 'DEL $'))
   await client.send('WATCH', keys[0]!)
   await expectRefusal(each(keys, 'SET $ 1'))
@@ -119,7 +161,7 @@ test.for([
   ['SET $ 1', 256, /^-UNKNOWN /],
   ['DEL $', 256, /^-UNKNOWN /],
   ['GET $', 256, /^-TRYAGAIN /],
-] as const)('%s on 300 keys, of which only %i succeed, answers %s', async ([command, succeeding, error]) => {
+] as const)('%s on 1,001 keys, of which only %i succeed, answers %s', async ([command, succeeding, error]) => {
   const { coordinator } = ports.nodes[0]!
   const run = coordinator.run.bind(coordinator)
   let count = 0
@@ -129,7 +171,7 @@ test.for([
       else call.resolve({ type: 'not-serving', detail: 'it is stopping', receipt: RECEIPT } as never)
     }
   })
-  expect(await exec(each(keysOf(300), command))).toMatch(error)
+  expect(await exec(each(keysOf(1001), command))).toMatch(error)
 })
 
 test('Keyv and cache-manager store, find, delete and clear 5,000 keys', async () => {

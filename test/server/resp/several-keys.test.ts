@@ -164,12 +164,12 @@ it('runs a script that never ends if a key is missing, since the key exists', as
   expect((await client.pipeline('SET there 1', ['EVAL', script, 1, 'declared'])).at(-1)).toBe('$1')
 })
 
-it('takes 256 keys, and refuses more keys or more data without writing anything', async () => {
+it('takes 1,000 keys, and refuses more keys or more data without writing anything', async () => {
   const client = await clientOf(1)
-  const keys = range(257).map((at) => `many:${at}`)
-  const tooMany = matching(/^-TOOLARGE a transaction uses at most 256 keys/)
+  const keys = range(1001).map((at) => `many:${at}`)
+  const tooMany = matching(/^-TOOLARGE a transaction uses at most 1000 keys/)
   const setAll = "for at = 0, ARGV[1] - 1 do redis.call('set', 'many:' .. at, 1) end"
-  expect(await exec(client, ...keys.map((key) => `INCR ${key}`))).toEqual(['*257', ...keys.map(() => tooMany)])
+  expect(await exec(client, ...keys.map((key) => `INCR ${key}`))).toEqual(['*1001', ...keys.map(() => tooMany)])
   expect(await client.send('MSETNX', ...keys.flatMap((key) => [key, 1]))).toEqual(tooMany)
   expect(await client.send('EVAL', setAll, 0, 1e9)).toEqual(tooMany)
   expect([await client.send('WATCH', ...keys), await exec(client, 'SET many:0 1')]).toEqual([tooMany, ['*1', tooMany]])
@@ -177,7 +177,10 @@ it('takes 256 keys, and refuses more keys or more data without writing anything'
   const tooLarge = matching(/^-TOOLARGE a transaction writes at most 1048576 bytes/)
   expect(await exec(client, ['SET', 'many:0', large], ['SET', 'many:1', large])).toEqual(['*2', tooLarge, tooLarge])
   expect(await client.send('EXISTS', ...keys)).toBe(':0')
-  expect(await client.pipeline(['EVAL', setAll, 0, 256], ['EXISTS', ...keys])).toEqual(['$-1', ':256'])
+  expect(await client.pipeline(['EVAL', setAll, 0, 1000], ['EXISTS', ...keys])).toEqual(['$-1', ':1000'])
+  const most = keys.slice(0, 1000)
+  expect(await client.send('WATCH', ...most)).toBe('+OK')
+  expect(await exec(client, ...most.map((key) => `INCR ${key}`))).toEqual(['*1000', ...most.map(() => ':2')])
 })
 
 it.each([

@@ -133,14 +133,41 @@ describe('over HTTP', () => {
     await expect.poll(() => bucket.getMany(['brief', 'lasting'])).toEqual([undefined, 1])
   })
 
+  test('the client reads and writes 1,000 keys in one transaction, and notices a change of any', async () => {
+    const bucket = db.bucket<number>('b')
+    const keys = Array.from({ length: 1000 }, (_, at) => `wide-${at}`)
+    await bucket.setMany(
+      keys.slice(0, 900).map((key) => [key, 1] as const),
+      { ttl: '1h' },
+    )
+    const isDeleted = (at: number): boolean => at % 10 === 0
+    const rivalled = [1, 10, 901, 910]
+    let runs = 0
+    await bucket.transaction(
+      async (tx) => {
+        const values = await tx.getMany(keys)
+        const at = rivalled[runs++]
+        if (at !== undefined) await bucket.set(keys[at]!, 5)
+        for (const [at, key] of keys.entries()) {
+          if (isDeleted(at)) tx.delete(key)
+          else tx.set(key, (values[at] ?? 0) + 1, { keepTtl: true })
+        }
+      },
+      { timeout: '60s' },
+    )
+    const valueAt = (at: number): number => (rivalled.includes(at) ? 6 : at < 900 ? 2 : 1)
+    expect(await bucket.getMany(keys)).toEqual(keys.map((_, at) => (isDeleted(at) ? undefined : valueAt(at))))
+    expect(await bucket.getEntry(keys[2]!)).toMatchObject({ expiresAt: expect.any(Date) as Date })
+  })
+
   test('limits, scopes, deadlines and other modes refuse the whole transaction', async () => {
     const first = put('refused')
     const gets = (count: number, keys: number): object[] =>
       Array.from({ length: count }, (_, at) => ({ op: 'get', key: `k${at % keys}` }))
     const large = (bytes: number): object[] => ['l1', 'l2'].map((key) => ({ op: 'put', key, text: 'x'.repeat(bytes) }))
-    for (const ops of [gets(256, 256), gets(1000, 1), large(1 << 19), large(5 << 20), Array<number>(100_001).fill(0)])
+    for (const ops of [gets(1000, 1000), gets(1000, 1), large(1 << 19), large(5 << 20), Array<number>(100_001).fill(0)])
       expect(await send([first, ...ops])).toMatchObject({ status: 413, code: 'transaction-too-large' })
-    expect(await send(gets(1000, 256))).toMatchObject({ status: 200, results: { length: 1000 } })
+    expect(await send(gets(1000, 1000))).toMatchObject({ status: 200, results: { length: 1000 } })
 
     expect(await send(gets(2, 2), {}, 'b', reader)).toMatchObject({ status: 200 })
     expect(await send([...gets(1, 1), first], {}, 'b', reader)).toMatchObject({ status: 403 })

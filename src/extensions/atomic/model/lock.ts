@@ -156,7 +156,8 @@ export function locksIn({ lock, decisions }: LockState): readonly Lock[] {
 /** An upper bound on the encoded numbers and lengths of one write. */
 const WRITE_OVERHEAD_BYTES = 48
 
-function writtenBytesOf(locks: readonly Lock[]): number {
+/** The size of the locks' writes, with their keys and metadata. */
+export function writtenBytesOf(locks: readonly Pick<Lock, 'writes'>[]): number {
   let bytes = 0
   for (const { writes } of locks) {
     for (const [key, { value }] of writes) {

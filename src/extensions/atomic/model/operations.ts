@@ -45,6 +45,9 @@ export interface KeyOperation {
  */
 export type TransactionProgram = (cells: Cells, nowMs: number) => Promise<Cells>
 
+/** A transaction with more keys is *wide*, and needs the feature `wideTransactions` on all members. */
+export const NARROW_KEYS_MAX = 256
+
 /** A transaction. `key` is the first of `keys` that it may lock, or else the first of all. */
 export interface TransactOptions extends KeyOptions, RetryOptions {
   /** All keys of the transaction, sorted and without duplicates. */
@@ -54,6 +57,11 @@ export interface TransactOptions extends KeyOptions, RetryOptions {
   readonly program?: TransactionProgram | undefined
   /** Whether `program` uses no stored value. The values are then not read, so their size does not matter. */
   readonly onlyOverwrites?: boolean | undefined
+  /**
+   * Whether the caller has another way to run a transaction that is too large. The transaction then gives up before its
+   * first message if this node's own copies of its keys are too large, although those may be stale.
+   */
+  readonly hasFallback?: boolean | undefined
   /** Whether `program` changes nothing, so that it needs no permission to write, and usually no locks. */
   readonly isReadOnly?: boolean | undefined
   /**

@@ -14,6 +14,8 @@ export interface TransactionLimits {
 
 /** Fewer large values are more likely to belong together than to be a bulk call. */
 export const BULK_PUTS_MIN = 17
+/** With fewer keys, reads and deletes are a transaction or fail. */
+const WIDE_KEYS_MIN = 257
 
 /** The size of the values that the operations leave in their keys, if they only put values or change expiries. */
 export function newBytesIn(operations: readonly KeySteps[]): number {
@@ -24,21 +26,28 @@ export function newBytesIn(operations: readonly KeySteps[]): number {
 }
 
 /**
- * Returns `oversized` for a bulk call that exceeds a transaction: all reads, all deletes, or all plain puts with their
- * expiries. Returns `puts` for such puts that fit, and whose transaction need not read the values that they replace.
+ * How a bulk call runs. Its commands are all reads, all deletes, or all plain puts with their expiries.
+ *
+ * - `oversized`: key by key, because it exceeds a transaction.
+ * - `wide` and `wide-puts`: as a transaction, or key by key if that is refused. The stored values count as read, even if
+ *   they are overwritten, because locking so many large values would outlast the timeout.
+ * - `puts`: as a transaction that need not read the values that it replaces.
  */
-export function bulkOf(
-  operations: readonly KeySteps[],
-  areReads: boolean,
-  limits: TransactionLimits,
-): 'oversized' | 'puts' | null {
+export type Bulk = 'oversized' | 'wide' | 'wide-puts' | 'puts'
+
+/** Returns null if the operations are an ordinary transaction. */
+export function bulkOf(operations: readonly KeySteps[], areReads: boolean, limits: TransactionLimits): Bulk | null {
   const byKey = [...Map.groupBy(operations, ({ key }) => key).values()]
   const arePuts = byKey.every((ofKey) => ofKey.every((one, at) => isPut(one) || (at > 0 && isPlain(one, 'touch'))))
-  if (byKey.length > limits.keysMax)
-    return arePuts || areReads || operations.every((one) => isPlain(one, 'delete')) ? 'oversized' : null
   const puts = operations.filter((one) => isPlain(one, 'put'))
-  if (!arePuts || puts.length < BULK_PUTS_MIN) return null
-  return newBytesIn(puts) > limits.bytesMax ? 'oversized' : 'puts'
+  const isWide = byKey.length >= WIDE_KEYS_MIN
+  const isBulk = isWide
+    ? arePuts || areReads || operations.every((one) => isPlain(one, 'delete'))
+    : arePuts && puts.length >= BULK_PUTS_MIN
+  if (!isBulk) return null
+  if (byKey.length > limits.keysMax || newBytesIn(puts) > limits.bytesMax) return 'oversized'
+  if (!isWide) return 'puts'
+  return arePuts ? 'wide-puts' : 'wide'
 }
 
 /** An expiry that has passed turns a put or a touch into a delete. */

@@ -117,6 +117,35 @@ test.for(['nothing', 'a write', 'a sweep'] as const)(
   },
 )
 
+test.for(['nothing', 'a write'] as const)(
+  'a read of more keys than a message holds is confirmed twice: %s at the peer after its first answer',
+  async (event) => {
+    const scenario = await beginAtomic({ nodes: 3 })
+    const { cluster, r1 } = scenario
+    const keys = Array.from({ length: 600 }, (_, at) => `k${at}`)
+    await run(
+      scenario,
+      r1,
+      keys.map((key) => put(key, key)),
+    )
+    await cluster.time.runFor(500)
+    const { replicas } = r1.node!.components!
+    const request = replicas.request.bind(replicas)
+    const confirmed = new Set<string>()
+    vi.spyOn(replicas, 'request').mockImplementation(async (peer, message, options) => {
+      const reply = await request(peer, message, options)
+      if (message.type !== 'read-batch' || message.keys[0] !== 'k0' || reply.type !== 'read-batch') return reply
+      const hasChanged = event === 'a write' && confirmed.has(peer)
+      confirmed.add(peer)
+      return hasChanged ? { ...reply, results: reply.results.with(0, null) } : reply
+    })
+    const passes = watchPasses(r1)
+    const results = keys.map((key) => ({ versions: [{ content: { bytes: Buffer.from(key) } }] }))
+    expect(await run(scenario, r1, keys.map(get))).toMatchObject({ results })
+    expect(passes.mock.calls.length > 0).toBe(event !== 'nothing')
+  },
+)
+
 test('a node that has missed a write does not answer from its own votes', async () => {
   const scenario = await beginAtomic({ nodes: 3 })
   const { r0, r1 } = scenario

@@ -9,7 +9,7 @@ import { NO_DISK_FAULTS } from '../../../../../src/simulator/machines/simulated-
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { beginAtomic, beginIncrement, BUCKET } from '../atomic/atomic-helpers.ts'
 import { KEY, MIB, nodeOf } from '../scenario.ts'
-import { ABSENT, add, begin, get, hold, locksOn, put, run, valuesOf } from './transaction-helpers.ts'
+import { ABSENT, add, begin, get, hold, intercept, locksOn, put, run, valuesOf } from './transaction-helpers.ts'
 
 test('operations run in order and see the earlier ones, and one that fails undoes all', async () => {
   const scenario = await beginAtomic()
@@ -137,6 +137,39 @@ test.each(['reset', 'silent'] as const)(
 )
 
 const STEP_MS = 2
+
+test('the readers that meet the locks of a large transaction do not each complete it', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { cluster, r0, r1, r2 } = scenario
+  const keys = Array.from({ length: 300 }, (_, at) => `k${at}`)
+  intercept(r0, ({ action }, send) => (action === 'release' ? new Promise(() => {}) : send()))
+  expect(
+    await run(
+      scenario,
+      r0,
+      keys.map((key) => add(key, 1)),
+    ),
+  ).toMatchObject({ type: 'committed' })
+  await scenario.kill(r0)
+  let releases = 0
+  for (const host of [r1, r2])
+    intercept(host, ({ action }, send) => {
+      if (action === 'release') releases++
+      return send()
+    })
+  const reads = await cluster.time.runToCompletion(Promise.all(keys.map((key) => begin(r1, [get(key)]))))
+  expect(reads).toMatchObject(keys.map(() => ({ results: [{ versions: [{ content: { bytes: Buffer.from('1') } }] }] })))
+  expect(releases).toBeLessThan(10 * keys.length)
+})
+
+test('keys and metadata count towards the size of the anchor, which must fit into a message', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const content = { contentType: 'text/plain', meta: [['m', 'm'.repeat(8000)]] as const, bytes: Buffer.alloc(16_000) }
+  const puts = Array.from({ length: 1000 }, (_, at): KeyOperation => ({ op: 'put', key: `k${at}`, content }))
+  expect(await run(scenario, scenario.r0, puts, { valueBytesMax: 16 * MIB })).toMatchObject({
+    type: 'transaction-too-large',
+  })
+})
 
 test('a listing that follows the acknowledgement has all writes, and never one that did not commit', async () => {
   const scenario = await beginAtomic()
