@@ -1,7 +1,6 @@
 // Runs `quorate undo`: finds the two points around a stretch of time, plans without changing anything, asks, saves what
 // it will replace, and then puts back what changed between those points. The steps are in `undo/`.
 
-import { TRANSACTION_KEYS_MAX } from '../../server/service/limits.ts'
 import { asResult, CommandError, EXIT, UsageError } from '../command/exit-status.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
 import { getPoint } from './archive/archiver.ts'
@@ -91,9 +90,9 @@ async function planAndUndo(run: UndoRun, stretches: readonly Stretch[], env: Res
     env.warn(
       `${counted(keptRecords, 'transaction')} in ${quote(target.bucket.name)} may have written keys that stay, and so will not run again`,
     )
-  for (const { target } of writing.filter(({ target, together }) => target.bucket.isAtomic && together === null))
+  for (const { target, room } of writing.filter(({ target, together }) => target.bucket.isAtomic && together === null))
     env.warn(
-      `one transaction holds ${TRANSACTION_KEYS_MAX} keys and the bytes of one value, so ${quote(target.bucket.name)} is undone key by key; stop the writers of its keys first`,
+      `${quote(target.bucket.name)} has over ${room.keysMax} changed keys, or too many bytes for one transaction, so it is undone key by key; stop the writers of its keys first`,
     )
   if (!options.dryRun) {
     if (agrees !== null) {

@@ -1,7 +1,6 @@
 // Decides what becomes of each key that changed in one bucket's stretch. It reads the cluster, and changes nothing.
 
-import { TRANSACTION_KEYS_MAX } from '../../../server/service/limits.ts'
-import { sizeOf, type Value } from '../../../support/export-record.ts'
+import type { Value } from '../../../support/export-record.ts'
 import { isRecordKey } from '../../../support/prefix-scope.ts'
 import { CommandError } from '../../command/exit-status.ts'
 import { escapeText, quote } from '../../command/text.ts'
@@ -13,7 +12,6 @@ import type { Bucket } from '../buckets.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { valueBytesMaxOf } from '../dry-run.ts'
 import type { Warn } from '../environment.ts'
-import { isBatchable } from '../key-store.ts'
 import { type KeyFilter, writtenPrefixOf } from '../restore/key-filter.ts'
 import { LeftKeys } from '../restore/left-keys.ts'
 import type { ChosenKeys } from './chosen-keys.ts'
@@ -24,6 +22,7 @@ import { LaterChanges } from './later-changes.ts'
 import type { UndoOptions } from './options.ts'
 import type { UndoReport } from './report.ts'
 import type { UndoTarget } from './targets.ts'
+import { TransactionRoom } from './transaction-room.ts'
 
 /** What the steps of one undo share. */
 export interface UndoRun {
@@ -58,6 +57,8 @@ export class BucketPlan {
   readonly staying: Record<Exclusion | 'changed', number> = { changed: 0, created: 0, unlisted: 0 }
   /** All changes to undo, as long as one transaction can hold them. */
   together: Change[] | null
+  /** What that transaction can still take. */
+  readonly room: TransactionRoom
   hasWrites = false
   hasIdleKeys = false
   hasLaterRecords = false
@@ -72,7 +73,6 @@ export class BucketPlan {
   readonly #due = new KeySet()
   /** The atomic keys with their earlier values that only a transaction of an earlier run can have written. */
   readonly #perhapsUndone: Change[] = []
-  #togetherBytesLeft: number
   /** Whether the records of transactions are chosen. A list has none of them, so they follow its keys. */
   #choosesRecords = false
 
@@ -92,7 +92,7 @@ export class BucketPlan {
     this.intents = intents
     this.later = new LaterChanges(target.stretch, run.warn)
     this.together = target.bucket.isAtomic ? [] : null
-    this.#togetherBytesLeft = togetherBytesMax
+    this.room = new TransactionRoom(run.featureLevel, togetherBytesMax)
   }
 
   pastOf({ index }: Change): KeyPast {
@@ -197,15 +197,14 @@ export class BucketPlan {
   }
 
   #planWrite(change: Change): void {
-    const { index, key, before } = change
+    const { index } = change
     const { stretch, bucket } = this.target
     this.#run.report.addWrite(stretch, change)
     this.keys.add(index)
     this.hasWrites = true
     this.needsIntent ||= bucket.isAtomic || takesSeveralWrites(change, bucket)
-    this.#togetherBytesLeft -= sizeOf({ key, values: before })
-    const fits = (this.together?.push(change) ?? 0) <= TRANSACTION_KEYS_MAX && this.#togetherBytesLeft >= 0
-    if (!fits || !before.every(isBatchable)) this.together = null
+    if (this.together !== null && this.room.take(change)) this.together.push(change)
+    else this.together = null
   }
 
   #leaveChanged(change: Change): void {

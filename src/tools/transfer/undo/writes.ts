@@ -2,7 +2,7 @@
 
 import { type Failure, NOT_SENT } from '../../../clients/client/operations.ts'
 import { LEVEL_OF } from '../../../core/feature-levels.ts'
-import { TRANSACTION_KEYS_MAX } from '../../../server/service/limits.ts'
+import { sizeOf } from '../../../support/export-record.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
 import { changesOf } from '../archive/stretch-changes.ts'
@@ -11,6 +11,7 @@ import { type Acknowledgement, isPut, isRefusedExpiry, runKeyJobs, type Send } f
 import type { Check } from '../key-store.ts'
 import { type KeyUndo, stateOf } from './key-undo.ts'
 import { type BucketPlan, storedValuesOf, type UndoRun } from './plan.ts'
+import { LOCKED_BYTES_MAX } from './transaction-room.ts'
 
 const COMMITTED: Acknowledgement = { ok: true, status: 200, siblings: 1 }
 
@@ -37,7 +38,7 @@ export async function undoTogether(
   bucket: Bucket,
   jobs: readonly KeyUndo[],
 ): Promise<void> {
-  const readChecks = (): Promise<Check[]> => checksOfIdleKeys(run, plan, bucket, TRANSACTION_KEYS_MAX - jobs.length)
+  const readChecks = (): Promise<Check[]> => checksOfIdleKeys(run, plan, bucket, plan.room.keysMax - jobs.length)
   let checks = await readChecks()
   const send: Send = async (store, writes) => {
     // After a transaction in doubt, one key that is back while another is due may be the work of another transaction.
@@ -63,12 +64,15 @@ export async function undoTogether(
 async function checksOfIdleKeys(run: UndoRun, plan: BucketPlan, bucket: Bucket, room: number): Promise<Check[]> {
   const checks: Check[] = []
   if (run.options.skipChanged || !plan.hasIdleKeys) return checks
+  let bytes = 0
   for await (const changes of changesOf(plan.target.stretch, ({ index }) => plan.idle.has(index))) {
     const fitting = changes.slice(0, room - checks.length)
     for await (const [change, stored, etag] of storedValuesOf(run.connection, bucket, fitting)) {
       const past = plan.pastOf(change)
       const state = stateOf(change, stored, past, bucket)
       if (state !== 'same' && !(state === 'back' && past.isBegun)) throw changedMeanwhile(bucket)
+      bytes += sizeOf({ key: '', values: stored })
+      if (bytes > LOCKED_BYTES_MAX) return checks
       checks.push({ key: change.key, etag: stored.length > 0 ? etag : undefined })
     }
     if (checks.length === room) break

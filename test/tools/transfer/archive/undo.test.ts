@@ -30,7 +30,7 @@ test('a bad deploy is undone, and the good writes before and after it stay', asy
   const products = await node.db.lww<number>('products', { settings: { changesSeconds: '1h' } })
   const orders = await node.db.atomic<number>('orders')
   await products.setMany(numbered('p', 700, 1))
-  await orders.setMany([...numbered('acme/', 300, 1), ...numbered('globex/', 3, 1)])
+  await orders.setMany([...numbered('acme/', 1001, 1), ...numbered('globex/', 3, 1)], { timeout: '60s' })
   await node.addPoint()
   await products.setMany({ p0: 2, p600: 2 })
   const { undo } = await around(node, async () => {
@@ -39,7 +39,7 @@ test('a bad deploy is undone, and the good writes before and after it stay', asy
   })
   await products.setMany({ p1: 3, p601: 3 })
   await orders.setMany({ 'acme/new': 3, 'globex/0': 3 })
-  const counts = { restored: 899, deleted: 0, created: 1, changedSince: 1, status: 4 }
+  const counts = { restored: 1600, deleted: 0, created: 1, changedSince: 1, status: 4 }
   const examples = { changedSince: [{ bucket: 'products', key: 'p1' }] }
   expect(await undo('--bucket products --bucket orders --dry-run')).toMatchObject({ ...counts, examples })
   expect(await products.get('p0')).toBe(0)

@@ -7,6 +7,7 @@ import {
   type BucketWrite,
   DAY_MS,
   type KeyWrite,
+  type PutAll,
   SECOND_MS,
   type Transfer,
 } from './histories.ts'
@@ -26,6 +27,7 @@ const JSON_BODY = { 'content-type': 'application/json' }
 /** Returns what it has written. */
 export async function apply(url: string, state: State, write: ApplicationWrite): Promise<Write['targets']> {
   if ('key' in write) return await writeKey(url, state, write)
+  if (write.type === 'put-all') return await putAll(url, write)
   return await (write.type === 'transfer' ? transfer(url, state, write) : writeBucket(url, state, write))
 }
 
@@ -86,6 +88,12 @@ async function transfer(url: string, state: State, write: Transfer): Promise<Wri
   ]
   await send('POST', `${url}/v1/transactions/${bucket}`, JSON.stringify({ ops }), JSON_BODY)
   return ops.map(({ key }) => ({ bucket, key }))
+}
+
+async function putAll(url: string, { bucket, keys, value }: PutAll): Promise<Write['targets']> {
+  const ops = keys.map((key) => ({ op: 'put', key, json: value }))
+  await send('POST', `${url}/v1/transactions/${bucket}`, JSON.stringify({ ops }), JSON_BODY)
+  return keys.map((key) => ({ bucket, key }))
 }
 
 async function writeBucket(url: string, state: State, write: BucketWrite): Promise<Write['targets']> {

@@ -34,12 +34,20 @@ export interface Transfer {
   readonly hasIdempotencyKey: boolean
 }
 
+/** One transaction that gives many keys of an atomic bucket the same value. Only fixed histories have it. */
+export interface PutAll {
+  readonly type: 'put-all'
+  readonly bucket: string
+  readonly keys: readonly string[]
+  readonly value: number
+}
+
 export type BucketWrite =
   | { readonly type: 'clear-bucket' | 'delete-bucket'; readonly bucket: string }
   /** It first deletes the bucket, if that exists. */
   | { readonly type: 'create-bucket'; readonly bucket: string; readonly settings: Settings }
 
-export type ApplicationWrite = KeyWrite | Transfer | BucketWrite
+export type ApplicationWrite = KeyWrite | Transfer | PutAll | BucketWrite
 
 export interface Wait {
   readonly type: 'wait'

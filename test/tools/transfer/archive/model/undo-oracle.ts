@@ -34,6 +34,7 @@ export interface UndoRun {
 }
 
 const COUNTS = ['restored', 'deleted', 'unchanged', 'created', 'changedSince'] as const
+const TRANSACTION_KEYS_MAX = 1000
 type Summary = Partial<Record<(typeof COUNTS)[number], number> & { from: string; to: string; backup: string }>
 
 export function* judgeUndo(job: UndoRun): Violations {
@@ -42,6 +43,7 @@ export function* judgeUndo(job: UndoRun): Violations {
     yield* judgeTransactions(job, write)
     for (const place of differences(write.before, write.after, write.atMs)) yield* judgeKeyWrite(job, write, place)
   }
+  yield* judgeAtomicity(job)
   if (job.run.hasDied) return
   yield* judgeOutcome(job)
   yield* judgeSummary(job)
@@ -87,6 +89,18 @@ function* judgeSettings({ model, undo }: UndoRun, { before, after, atMs }: Write
     else if (before.has(bucket) || fate === 'present') yield ['3', `undo changed the settings of "${bucket}"`]
     else if (!after.get(bucket)?.isConfigured && undo.earlier.state.get(bucket)?.isConfigured)
       yield ['3', `undo brought back "${bucket}" without its settings`]
+  }
+}
+
+/** The model's values are small, so only the number of keys can exceed a transaction. */
+function* judgeAtomicity(job: UndoRun): Violations {
+  const { undo } = job
+  const changes = ownWrites(job).map(({ before, after, atMs }) => differences(before, after, atMs))
+  for (const bucket of new Set(changes.flat().map((place) => place.bucket))) {
+    const isIn = (place: Place): boolean => place.bucket === bucket
+    const steps = changes.filter((places) => places.some(isIn)).length
+    const fits = modeOf(undo, bucket) === 'atomic' && keysOf(undo).filter(isIn).length <= TRANSACTION_KEYS_MAX
+    if (fits && steps > 1) yield ['1', `undo changed "${bucket}" in ${steps} steps instead of one transaction`]
   }
 }
 

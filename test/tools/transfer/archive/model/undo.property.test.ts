@@ -101,6 +101,12 @@ test.for([
   await play('atomic', steps)
 })
 
+test('1,000 atomic keys are undone in one transaction', async () => {
+  const keys = Array.from({ length: 1000 }, (_, at) => `k${at}`)
+  const setAll = (value: number): Step => ({ type: 'put-all', bucket: 'b', keys, value })
+  expect(await play('atomic', [setAll(1), POINT, setAll(2), POINT, UNDO])).toMatch(/status 0 .*"restored":1000/)
+})
+
 test('an empty list is not refused for an atomic key that has changed again', async () => {
   const steps = [write('put', 1), POINT, write('put', 2), POINT, write('put', 3), { ...UNDO, keysFrom: [] }]
   expect(await play('atomic', steps)).toMatch(/status 0 .*"unlisted":1/)

@@ -280,7 +280,9 @@ export class World {
     for (let query: string | null = ''; query !== null;) {
       const page = await send('GET', `${this.url}/v1/kv/${name}?lines=true${query}`)
       const [head, ...lines] = linesOf(page) as [PageHead, ...Line[]]
-      if (head.unread.length > 0) throw new Error(`the listing of ${name} lacks values: ${page}`)
+      // A large transaction may still be releasing its keys, which a read waits for.
+      for (const { key } of head.unread) await send('GET', `${this.url}/v1/kv/${name}/${encodeURIComponent(key)}`)
+      if (head.unread.length > 0) continue
       for (const line of lines) keys.set(line.key, valuesIn(line))
       query = head.more ? `&cursor=${encodeURIComponent(head.cursor ?? '')}` : null
     }
