@@ -115,10 +115,11 @@ if (IS_RELEASE)
     'seeds with transactions are strictly serializable, and each of their snapshots is one instant',
     LIMIT,
     async () => {
-      const results = await passing('transactions', 4, 20)
+      const results = await passing('transactions', 4, 20, [1020, 1040])
       const kinds = results.flatMap(({ operations, faults }) => Object.keys({ ...operations, ...faults }))
       for (const kind of ['committed', 'aborted', 'unknown', 'program committed'])
         expect(kinds).toContain(`atomic transaction ${kind}`)
+      for (const kind of ['write', 'read']) expect(kinds).toContain(`atomic wide ${kind} committed`)
       for (const kind of ['atomic list page', 'atomic clearBucket deleted', 'late-command'])
         expect(kinds).toContain(kind)
       for (const kind of ['staggered-holds', 'snapshot end ended']) expect(kinds).toContain(kind)

@@ -94,6 +94,8 @@ export class CommandAmbushes {
   /** See `forgetAttemptsOn`. */
   #forgottenKey: string | null = null
   #decisionDelayMs = 0
+  /** See `spare`. */
+  #spared: { readonly prefix: string; readonly keys: number } | null = null
 
   constructor(world: World, operator: Operator, rate: number, rival: Rival) {
     this.#rival = rival
@@ -127,6 +129,15 @@ export class CommandAmbushes {
     this.#forgottenKey = key
   }
 
+  /** Ambushes all these keys together as often as one other, or a transaction on them would never commit. */
+  spare(prefix: string, keys: number): void {
+    this.#spared = { prefix, keys }
+  }
+
+  #rateAt(key: string): number {
+    return this.#spared && key.startsWith(this.#spared.prefix) ? this.#rate / this.#spared.keys : this.#rate
+  }
+
   /** Makes every coordinator hold its locks for this much longer before it decides. */
   delayDecisions(delayMs: number): void {
     this.#decisionDelayMs = delayMs
@@ -139,7 +150,7 @@ export class CommandAmbushes {
     const observe = locks.observe.bind(locks)
     locks.observe = async (route, bucket, key) => {
       const isOvertaken =
-        this.#scripted.delete(`read ${key}`) || (this.#rate > 0 && this.#random.chance(this.#rate / 2))
+        this.#scripted.delete(`read ${key}`) || (this.#rate > 0 && this.#random.chance(this.#rateAt(key) / 2))
       if (isOvertaken) {
         this.#note('overtaken-read', key)
         await this.#letRivalPass(process, route.options.key)
@@ -148,7 +159,10 @@ export class CommandAmbushes {
     }
     const send = locks.send.bind(locks)
     locks.send = (route, bucket, given) => {
-      const command = this.#rate > 0 && takesLock(given.locking) ? this.#impatient(given) : given
+      const command =
+        this.#rate > 0 && takesLock(given.locking) && this.#rateAt(given.locking.key) === this.#rate
+          ? this.#impatient(given)
+          : given
       const within = (budgetMs: number): Route => ({ ...route, deadlineAt: process.clock.monotonic() + budgetMs })
       const { action, key, lock } = command.locking
       const passing: Passing = {
@@ -184,7 +198,8 @@ export class CommandAmbushes {
     const random = this.#random
     const { process, locking } = passing
     const delay = (): Promise<void> => sleep(process.clock, random.exponential(DELAY_MS))
-    const isAmbushed = random.chance(takesLock(locking) ? this.#rate : 1.5 * this.#rate)
+    const rate = locking.action === 'decide' ? this.#rate : this.#rateAt(locking.key)
+    const isAmbushed = random.chance(takesLock(locking) ? rate : 1.5 * rate)
     if (isAmbushed && random.chance(STOP_RATE)) {
       const moment = `before ${locking.action} ${locking.key}`
       await stop(this.#world, this.#operator, random, { host: passing.host, role: 'coordinator', moment })

@@ -1,6 +1,6 @@
 // Many callers that each add 1 to the same hot key and to a key of their own, in one transaction. The checker of strict
 // serializability could not search so concurrent a history, but the counters show whether every commit is whole and in
-// order.
+// order. A *wide* crowd has hundreds of hot keys, which must always be equal.
 
 import type { KeyOperation, TransactOutcome } from '../../../src/extensions/atomic/model/operations.ts'
 import { ask } from '../../../src/simulator/clients/ask.ts'
@@ -31,6 +31,7 @@ export class Crowd {
   readonly hotKey: string
   /** When each acknowledged commit was answered. */
   readonly commitTimes: number[] = []
+  readonly #hotKeys: readonly string[]
   readonly #world: World
   readonly #random: SeededRandom
   readonly #ownPrefix: string
@@ -38,10 +39,11 @@ export class Crowd {
   /** The hot key's value after each acknowledged commit. */
   readonly #sums = new Set<bigint>()
 
-  constructor(world: World, name: string) {
+  constructor(world: World, name: string, hotKeyCount: number = 1) {
     this.#world = world
     this.#random = world.cluster.random.fork(`crowd ${name}`)
     this.hotKey = `${name}-hot`
+    this.#hotKeys = Array.from({ length: hotKeyCount }, (_, at) => (at === 0 ? this.hotKey : `${this.hotKey}${at}`))
     // The hot key is either the anchor of every transaction, or of none.
     this.#ownPrefix = `${name}-${this.#random.pick(['a', 'z'])}`
   }
@@ -65,7 +67,7 @@ export class Crowd {
     const ownKey = this.#ownPrefix + caller
     const addition: Addition = { ownKey, start: cluster.time.stamp(), end: Infinity, outcome: 'unknown' }
     this.#additions.push(addition)
-    const ops = [this.hotKey, ownKey].map((key): KeyOperation => ({ op: 'increment', key, by: 1n }))
+    const ops = [...this.#hotKeys, ownKey].map((key): KeyOperation => ({ op: 'increment', key, by: 1n }))
     const outcome = await this.#transact(host, ops, timeoutMs)
     const result = outcome?.type === 'committed' ? outcome.results?.[0] : undefined
     const sum = result?.type === 'incremented' ? result.value : null
@@ -84,7 +86,7 @@ export class Crowd {
   }
 
   get #keys(): readonly string[] {
-    return [this.hotKey, ...new Set(this.#additions.map(({ ownKey }) => ownKey))]
+    return [...this.#hotKeys, ...new Set(this.#additions.map(({ ownKey }) => ownKey))]
   }
 
   /** Returns null if the snapshot has the counters of an instant at which it was being taken, or lacks a reading of some. */
@@ -93,15 +95,18 @@ export class Crowd {
     const shown = shownIn(snapshot.readings, keys)
     if (shown.size < keys.length) return null
     const counts = keys.map((key) => shown.get(key)?.value ?? 0)
-    return this.#whyWrong(counts, snapshot)
+    return this.#whyWrong(keys, counts, snapshot)
   }
 
-  /** `counts` are the values of `#keys` at some instant of the interval. */
-  #whyWrong(counts: readonly number[], { start, end }: Interval): string | null {
-    const [hot = 0, ...own] = counts
+  /** `counts` are the values of `keys` at some instant of the interval. */
+  #whyWrong(keys: readonly string[], counts: readonly number[], { start, end }: Interval): string | null {
+    const [hot = 0] = counts
+    const own = counts.slice(this.#hotKeys.length)
+    const odd = this.#hotKeys.findIndex((_, at) => counts[at] !== hot)
+    if (odd >= 0) return `${this.hotKey} is ${hot}, but ${this.#hotKeys[odd]} is ${counts[odd]}`
     const total = own.reduce((sum, count) => sum + count, 0)
     if (hot !== total) return `${this.hotKey} is ${hot}, but the callers' keys add up to ${total}`
-    for (const [at, key] of this.#keys.slice(1).entries()) {
+    for (const [at, key] of keys.slice(this.#hotKeys.length).entries()) {
       const begun = this.#additions.filter((one) => one.ownKey === key && one.start < end)
       const ended = begun.filter((one) => one.end < start)
       const acknowledged = ended.filter(({ outcome }) => outcome === 'committed').length
@@ -115,19 +120,27 @@ export class Crowd {
 
   /** Call it when there are no faults. */
   async checkCounters(): Promise<void> {
+    const { cluster, violations } = this.#world
+    if (!(await this.audit(cluster.serving[0])))
+      violations.add('G25', `the keys of ${this.hotKey} cannot be read after all faults have ended`)
+  }
+
+  /** Reads and judges the counters, once every caller has begun. Resolves with whether they could be read. */
+  async audit(host: Host | undefined): Promise<boolean> {
     const { cluster, violations, isWatched } = this.#world
     const start = cluster.time.stamp()
-    const ops = this.#keys.map((key): KeyOperation => ({ op: 'get', key }))
-    const outcome = await this.#transact(cluster.serving[0], ops, READ_TIMEOUT_MS)
+    const keys = this.#keys
+    const ops = keys.map((key): KeyOperation => ({ op: 'get', key }))
+    const outcome = await this.#transact(host, ops, READ_TIMEOUT_MS)
+    if (outcome?.type !== 'committed' || outcome.results === null) return false
     violations.judges('G25 counters of a crowd')
-    if (outcome?.type !== 'committed' || outcome.results === null)
-      return violations.add('G25', `the keys of ${this.hotKey} cannot be read after all faults have ended`)
     const counts = outcome.results.map((result) => {
       const content = result.type === 'found' ? result.versions[0]?.content : null
       return content ? Number(valueOf(content)) : 0
     })
-    const why = isWatched ? this.#whyWrong(counts, { start, end: cluster.time.stamp() }) : null
+    const why = isWatched ? this.#whyWrong(keys, counts, { start, end: cluster.time.stamp() }) : null
     if (why !== null) violations.add('G25', why)
+    return true
   }
 
   #transact(host: Host | undefined, ops: readonly KeyOperation[], timeoutMs: number): Promise<TransactOutcome | null> {

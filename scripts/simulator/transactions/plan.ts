@@ -12,9 +12,25 @@ const IN_FLIGHT_MAX = 1000
 const TINY_BUDGETS_BYTES = [2000, 8000, 20_000]
 
 export function transactionPlanOf(seed: number): SeedPlan {
-  const plan = { ...withFollowers(withStrain(atomicPlanOf(seed))), inFlightMax: IN_FLIGHT_MAX }
+  const wideKeys = wideKeysOf(seed)
+  const inFlightMax = IN_FLIGHT_MAX + 4 * (wideKeys ?? 0)
+  const plan = {
+    ...withFollowers(withStrain(atomicPlanOf(seed))),
+    inFlightMax,
+    ...(wideKeys !== null && { hasManyKeys: true }),
+  }
   const random = new SeededRandom(`snapshot budget ${seed}`)
   return random.chance(0.2) ? { ...plan, snapshotBytesMax: random.pick(TINY_BUDGETS_BYTES) } : plan
+}
+
+/**
+ * The number of keys in each transaction of a wide crowd, or null if the seed has none. Such a seed is slow, so none is
+ * among the first ones, which CI and the search for mutants run.
+ */
+export function wideKeysOf(seed: number): number | null {
+  if (seed < 1000 || seed % 10 !== 0) return null
+  const random = new SeededRandom(`wide transactions ${seed}`)
+  return random.pick([257, random.integer(258, 1000), 1000, 1000])
 }
 
 export function waitsForUnusedSnapshots({ seed }: SeedPlan): boolean {
@@ -28,8 +44,8 @@ export function ambushRateOf(seed: number): number {
 
 /**
  * Whether the bucket is cleared. Followers do not expect that, and a write that waits for admission could cross the
- * clear.
+ * clear. A clear would also reset the counters of a wide crowd.
  */
-export function isCleared({ followers, pools }: SeedPlan): boolean {
-  return !followers && !pools
+export function isCleared({ seed, followers, pools }: SeedPlan): boolean {
+  return !followers && !pools && wideKeysOf(seed) === null
 }

@@ -24,7 +24,7 @@ import { CommandAmbushes, type Script, SCRIPTS } from './ambushes.ts'
 import { TransactionClient } from './client.ts'
 import { Crowd } from './crowd.ts'
 import { Group } from './group.ts'
-import { ambushRateOf, isCleared, transactionPlanOf } from './plan.ts'
+import { ambushRateOf, isCleared, transactionPlanOf, wideKeysOf } from './plan.ts'
 import { checkAbandonedQueue, checkLongQueue } from './progress.ts'
 import { SnapshotAmbushes } from './snapshot-ambushes.ts'
 import { runSnapshotScripts } from './snapshot-scripts.ts'
@@ -33,6 +33,8 @@ import { SnapshotWorkload } from './snapshots.ts'
 const CLIENTS = 9
 /** The crowd that meets the faults. */
 const CROWD = { callers: 10, timeoutMs: 150, activeMs: 300 }
+/** A wide crowd works all the time, but with pauses, because each of its transactions is thousands of commands. */
+const WIDE_CROWD = { callers: 2, timeoutMs: 2000, pauseMs: 500 }
 /** How many clients take snapshots, and their mean pause. One more does so only during the crowd. */
 const SNAPSHOTS = { clients: 2, pauseMs: 450, pauseInCrowdMs: 60 }
 /** How many groups are in use at a time. */
@@ -100,8 +102,10 @@ class Workload {
     all.push(...SCRIPTS.map((script) => this.#runScript(world, ambushes, script)))
     for (let i = 0; i < SNAPSHOTS.clients; i++) all.push(snapshots.run(`taker${i}`, SNAPSHOTS.pauseMs, isOver))
     snapshots.readAfterPurge(this.#newGroup(), new TransactionClient(world, this.#clientOf(world, 'purged')))
+    const wideKeys = wideKeysOf(world.plan.seed)
+    if (wideKeys !== null) all.push(this.#runWideCrowd(world, ambushes, wideKeys, isOver))
     // A clear would reset the counters of a crowd.
-    all.push(isCleared(world.plan) ? this.#clearTwice(world, ambushes) : this.#runCrowd(world, snapshots))
+    else all.push(isCleared(world.plan) ? this.#clearTwice(world, ambushes) : this.#runCrowd(world, snapshots))
     await time.runToCompletion(Promise.all([...all, wait(time, CALM_MS).then(disturb)]), ACTIVE_MS + FAULTS_END_MS)
     ambushes.end()
     snapshotAmbushes.end()
@@ -145,8 +149,28 @@ class Workload {
     ])
   }
 
+  async #runWideCrowd(world: World, ambushes: CommandAmbushes, keys: number, isOver: () => boolean): Promise<void> {
+    const { cluster, operations } = world
+    const random = cluster.random.fork('wide crowd')
+    const crowd = new Crowd(world, 'wide', keys - 1)
+    this.#crowd = crowd
+    ambushes.spare('wide-', keys)
+    const anyHost = (): Host | undefined => random.shuffle(cluster.serving)[0]
+    const repeat = async (kind: string, call: () => Promise<boolean>): Promise<void> => {
+      while (!isOver()) {
+        tally(operations, `atomic wide ${kind} ${(await call()) ? 'committed' : 'failed'}`)
+        await wait(cluster.time, random.exponential(WIDE_CROWD.pauseMs))
+      }
+    }
+    const callers = Array.from({ length: WIDE_CROWD.callers }, (_, caller) =>
+      repeat('write', () => crowd.add(caller, anyHost(), WIDE_CROWD.timeoutMs)),
+    )
+    await Promise.all([...callers, repeat('read', () => crowd.audit(anyHost()))])
+  }
+
   /** Each seed runs one of the checks of progress. */
   async #checkCrowds(world: World): Promise<void> {
+    if (this.#crowd !== null && wideKeysOf(world.plan.seed) !== null) await checkWideCommit(world, this.#crowd)
     await this.#crowd?.checkCounters()
     const check = world.plan.seed % 2 === 0 ? checkLongQueue : checkAbandonedQueue
     if (this.#ambushes !== null) await check(world, this.#ambushes)
@@ -262,6 +286,11 @@ function clearOf(keys: readonly AtomicKey[], { start, end }: Interval): Transact
     ({ name }) => ({ key: name, call: { op: 'put-and-delete' }, answer: { isMet: true } }) as const,
   )
   return { parts, start, end, outcome: end === Infinity ? 'unknown' : 'committed' }
+}
+
+async function checkWideCommit({ cluster, violations }: World, crowd: Crowd): Promise<void> {
+  for (let left = 3; left > 0; left--) if (await crowd.add(0, cluster.serving[0], WIDE_CROWD.timeoutMs)) return
+  violations.add('G25', 'a wide transaction fails after all faults have ended')
 }
 
 async function checkNoLockRemains({ cluster, violations }: World): Promise<void> {

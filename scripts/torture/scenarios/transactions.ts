@@ -1,5 +1,5 @@
 // Sixteen clients move money between ten accounts while nodes are killed, paused, cut off and wiped, and one joins. A node
-// is killed or paused while it coordinates transactions on further keys, which must then soon be usable again.
+// is killed or paused while it coordinates transactions on further keys, up to 1,000 in one, which must then soon be usable again.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { CHANGED_WITHIN_MS, type Cluster } from '../../harness/cluster.ts'
@@ -17,6 +17,8 @@ const PROGRESS_WITHIN_MS = 90_000
 const USABLE_WITHIN_MS = 5000
 /** The gauge of locks includes a lock from the next pass of tombstone GC on, and passes start every 10 s. */
 const GAUGE_LAG_MS = 11_000
+/** The number of keys in each group of `interrupt`. */
+const GROUP_SIZES = [4, 1000, 4, 300]
 const PATH = `/v1/transactions/${BUCKET}`
 
 export async function transactions(options: ScenarioOptions): Promise<void> {
@@ -84,15 +86,19 @@ async function interrupt(
   { short, verdict }: ScenarioOptions,
 ): Promise<void> {
   const bodyOf = (op: string, group: number): object => ({
-    ops: [0, 1, 2, 3].map((at) => ({ op, key: `${prefix}-${group}-${at}` })),
+    ops: Array.from({ length: GROUP_SIZES[group] ?? 0 }, (_, at) => ({ op, key: `${prefix}-${group}-${at}` })),
   })
-  let committed = 0
-  await using load = startLoad(4, {}, async ({ caller }) => {
+  const committed = new Set<number>()
+  await using load = startLoad(GROUP_SIZES.length, {}, async ({ caller }) => {
     const options = { ...jsonBody(bodyOf('increment', caller)), timeoutMs: USABLE_WITHIN_MS }
-    if ((await cluster.http.tryCall(coordinator.url, 'POST', PATH, options))?.status === 200) committed++
+    if ((await cluster.http.tryCall(coordinator.url, 'POST', PATH, options))?.status === 200) committed.add(caller)
     return coordinator.isHealthy
   })
-  await until(`${coordinator.name} commits transactions`, () => committed >= 6, PROGRESS_WITHIN_MS)
+  await until(
+    `${coordinator.name} commits transactions`,
+    () => committed.size === GROUP_SIZES.length,
+    PROGRESS_WITHIN_MS,
+  )
   coordinator.signal(signal)
   const signaledAt = performance.now()
   const { url } = cluster.nodes.find((node) => node !== coordinator) as NodeProcess
@@ -102,8 +108,8 @@ async function interrupt(
     const { results } = JSON.parse(answer.body.toString()) as {
       readonly results: readonly { readonly text?: string }[]
     }
-    const sums = results.map(({ text }) => text)
-    verdict.hold(new Set(sums).size === 1, `after ${signal} of their coordinator, keys had the sums ${sums.join()}`)
+    const sums = [...new Set(results.map(({ text }) => text))]
+    verdict.hold(sums.length === 1, `after ${signal} of their coordinator, keys had the sums ${sums.join()}`)
     return true
   }
   await Promise.all([0, 1].map((group) => until('the keys are usable', () => isRead(group), PROGRESS_WITHIN_MS)))

@@ -103,7 +103,7 @@ export class Lister {
     const access = this.#access
     const bucket = this.#bucket
     const listed: string[] = []
-    const limit = access.random.pick([1, 2, 5, 100])
+    const limit = access.random.pick(this.#world.plan.hasManyKeys ? [50, 100] : [1, 2, 5, 100])
     let isStrict = !bucket.settings.eviction && hasOverlap(bucket, cluster.hosts.length)
     let cursor: string | null = null
     for (let pages = 0, failures = 0; pages < PAGES_MAX; pages++) {

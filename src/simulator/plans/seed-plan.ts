@@ -209,6 +209,8 @@ export interface SeedPlan {
   readonly clockOffsetMsMax: number
   /** Replaces the bound on the replies that a node awaits from one peer (G14). */
   readonly inFlightMax?: number
+  /** Whether a bucket has about a thousand keys, which a listing must not read in tiny pages. */
+  readonly hasManyKeys?: boolean
   /** Replaces each node's budget for snapshots. */
   readonly snapshotBytesMax?: number
   readonly hintBytesMax: number
