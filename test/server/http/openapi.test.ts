@@ -377,6 +377,7 @@ test('the options are documented as query parameters where they apply', async ()
     'order',
     'start',
     'end',
+    'delimiter',
     'limit',
     'cursor',
     'r',

@@ -50,6 +50,8 @@ async function changeAll(s: Scenario, keys: readonly string[], how: string = 'wr
       : change(s.r0, key, how === 'expire' ? 1500 : undefined)
   for (let at = 0; at < keys.length; at += 250)
     await s.cluster.time.runToCompletion(Promise.all(keys.slice(at, at + 250).map(run)))
+  // The slowest replica must have the changes on its disk too.
+  await s.cluster.time.runFor(100)
 }
 
 const numbered = (prefix: string, count: number): string[] =>
@@ -59,12 +61,13 @@ const numbered = (prefix: string, count: number): string[] =>
 const character = fc.constantFrom('a', 'a', '/', '/', '/', '0', 'é', '\uffff', '\u{10ffff}')
 const textOf = (minLength: number, maxLength: number) => fc.string({ unit: character, minLength, maxLength })
 const fate = fc.constantFrom('write', 'write', 'delete', 'delete', 'expire')
-/** Keys with one beginning and one history. The replica `r1` misses `missed`. */
+/** Keys with one beginning and one history. The replica `r1` misses `missed`, and then `r2` may miss another key. */
 const family = fc.record({
   stem: textOf(1, 4),
   size: fc.constantFrom(1, 1, 1, 3, 20),
   seen: fc.constantFrom('write', 'write', 'write', 'delete', 'none'),
   missed: fc.option(fate, { freq: 2 }),
+  isAddedTo: fc.boolean(),
 })
 const query = fc.record(
   {
@@ -107,6 +110,14 @@ test.for(CASES)(
       await s.cluster.time.runFor(2500)
       if (state === 'older') configure(s.r1, { featureLevel: FEATURE_LEVEL_MIN })
       await (RETURNS[state] ?? restartUnrepaired)(s)
+      if (state === 'stale' || state === 'older') {
+        await s.kill(s.r2)
+        await changeAll(
+          s,
+          families.filter(({ isAddedTo }) => isAddedTo).map(({ stem }) => `${stem}5`),
+        )
+        await restartUnrepaired(s, s.r2)
+      }
       // A listing repairs what it reads, so the plain listings come last.
       const listed: string[][] = []
       for (const one of queries) listed.push(await listAll(s, one))
@@ -154,7 +165,6 @@ test.for([3, 7])('on %i nodes, a page costs the same whatever lies below its fol
       s,
       numbered(`${name}/`, 10).flatMap((folder) => numbered(`${folder}/`, size)),
     )
-  await s.cluster.time.runFor(100)
   for (const order of ['asc', 'desc'] as const) {
     const small = await costOf(s, s.r0, { prefix: 'small/', order })
     const large = await costOf(s, s.r0, { prefix: 'large/', order })
@@ -164,6 +174,23 @@ test.for([3, 7])('on %i nodes, a page costs the same whatever lies below its fol
     expect(huge.keysRead).toBeLessThanOrEqual(2 * small.keysRead)
   }
 })
+
+test.for(['asc', 'desc'] as const)(
+  'a folder is found (%s) if only a replica that skips too early has its live key',
+  async (order) => {
+    const s = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww', ordered: true } })
+    const deleted = ['a/1', 'a/3', 'b/1', 'b/3']
+    await changeAll(s, deleted)
+    await s.kill(s.r1)
+    await changeAll(s, deleted, 'delete')
+    await restartUnrepaired(s)
+    await s.kill(s.r2)
+    await changeAll(s, ['a/2'])
+    await restartUnrepaired(s, s.r2)
+    await s.kill(s.r0)
+    expect(await listAll(s, { delimiter: '/', order })).toEqual(['a/'])
+  },
+)
 
 test('a replica that has missed the deletion of a folder costs a few rounds, and not one for each key', async () => {
   const s = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww', ordered: true } })

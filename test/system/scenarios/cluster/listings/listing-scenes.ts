@@ -30,11 +30,11 @@ export async function begin(bucket: Partial<BucketSettings>, nodes = 3, seed = '
   return s
 }
 
-export async function restartUnrepaired(s: Scenario): Promise<void> {
-  s.cluster.start(s.r1)
+export async function restartUnrepaired(s: Scenario, host: Host = s.r1): Promise<void> {
+  s.cluster.start(host)
   await s.until(() => {
     for (const { node } of s.cluster.hosts) node?.components?.repairSwitches.set({ handoff: false, antiEntropy: false })
-    return s.r1.serving
+    return host.serving
   })
   await s.reunite()
 }
