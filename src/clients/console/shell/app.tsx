@@ -87,7 +87,7 @@ function Screen(props: { route: Route; feed: Loaded<Polled>; identity: Identity;
   const { hasEdit } = useStore(unsaved)
   const [crash, recover] = useErrorBoundary() as [unknown, () => void]
   // The data screen does not depend on the feed, so polls do not render it again.
-  const data = useMemo(() => <DataScreen route={route} identity={identity} />, [route.bucket, route.key, identity])
+  const data = useMemo(() => <DataScreen route={route} identity={identity} />, [hrefOf(route), identity])
   if (crash !== undefined) return <Failure error={asError(crash)} retry={recover} />
   // An edit outlives the scope that it began with.
   if (route.screen === 'data' && (isOffered || hasEdit)) return data
