@@ -18,9 +18,9 @@ import { type Contest, measure, profile, type Result } from './requests/measure.
 import { publish, publishRequestCosts } from './requests/publish.ts'
 import { startQuorate, type Tree } from './requests/quorate.ts'
 import { startRedis } from './requests/redis.ts'
-import { selected, type Stage, STAGES } from './requests/rows.ts'
+import { isOfSize, selected, type Stage, STAGES } from './requests/rows.ts'
 import type { Store } from './requests/store.ts'
-import { footprintTable, rowsTable } from './requests/tables.ts'
+import { footprintTable, rowsTable, sharingTable } from './requests/tables.ts'
 
 const ROWS = STAGES.flatMap((stage) => selected(stage, ['all']))
 const NAMES = [...Map.groupBy(ROWS, ({ scenario }) => scenario).values()].map(
@@ -127,6 +127,7 @@ async function contestsOf(session: Session, stage: Stage, trees: Tree[]): Promis
 
 function report(results: readonly Result[]): void {
   process.stdout.write(`\n${rowsTable(results, release)}\n`)
+  if (results.some(({ row }) => isOfSize(row))) process.stdout.write(`\n${sharingTable(results)}\n`)
   for (const { row, sides } of results)
     for (const failure of sides.flatMap(({ failures }) => failures)) {
       printStatus(`${row.name}: ${failure}`)

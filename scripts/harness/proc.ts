@@ -1,4 +1,4 @@
-// Reads a process's CPU time, resident memory and file descriptors from /proc.
+// Reads a process's CPU time, system calls, resident memory and file descriptors from /proc.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 
@@ -34,6 +34,13 @@ export function threadCpuSeconds(pids: readonly number[]): number {
     }
   }
   return nanoseconds / 1e9
+}
+
+/** How many system calls of these processes have written to a socket or a file. */
+export function writeCalls(pids: readonly number[]): number {
+  const callsOf = (pid: number): number =>
+    Number(/^syscw: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))?.[1])
+  return pids.reduce((sum, pid) => sum + callsOf(pid), 0)
 }
 
 export function residentBytes(pid: number): number {

@@ -9,7 +9,7 @@ import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { MEASURED_TRAFFIC } from '../../../src/tools/capacity/measured.ts'
 import type { RunResult } from '../../harness/load/driver.ts'
-import { threadCpuSeconds } from '../../harness/proc.ts'
+import { threadCpuSeconds, writeCalls } from '../../harness/proc.ts'
 import { summaryOf } from '../parts/profiles.ts'
 import { printStatus } from '../parts/report.ts'
 import { warmUntilSteady } from '../parts/rounds.ts'
@@ -34,7 +34,8 @@ export interface Contest {
 }
 
 /** Costs are those of all server processes for one operation that succeeded. NaN stands for a figure that is not known. */
-export type Trial = Traffic & Readonly<Record<'cpuMicroseconds' | 'perSecond' | 'p50Ms' | 'p99Ms', number>>
+export type Trial = Traffic &
+  Readonly<Record<'cpuMicroseconds' | 'writeCalls' | 'perSecond' | 'p50Ms' | 'p99Ms', number>>
 
 /** One store's results in one row. */
 export interface Side {
@@ -55,7 +56,7 @@ const SETTLE_MS = 25
 /** Servers are idle when they use less than this share of a core. */
 const IDLE_CORE_SHARE = 0.25
 const IDLE_WAIT_MS_MAX = 2000
-/** A few callers are slow, and run mostly the same code as the row with many, so they send fewer operations. */
+/** Fewer callers are slower, and run mostly the same code as the row with the most, so they send fewer operations. */
 const LIGHT_WARM_UP_SHARE = 1 / 4
 const WARM_UP_SECONDS_MAX = 90
 const UNCOUNTED: Traffic = { clientBytes: Number.NaN, peerBytes: Number.NaN }
@@ -85,8 +86,8 @@ async function warmUp(results: readonly Result[], { warmUpOperations, trialSecon
   for (const { row, sides } of results) {
     printStatus(`Warming up ${row.name}.`)
     for (const side of sides) {
-      const servers = side.store.pids.length
-      const operations = warmUpOperations * (row.callers <= servers ? LIGHT_WARM_UP_SHARE : servers)
+      const isLight = row.callers < Math.max(...row.scenario.callers)
+      const operations = warmUpOperations * (isLight ? LIGHT_WARM_UP_SHARE : side.store.pids.length)
       noteFailures(side, await side.store.run(row, WARM_UP_SECONDS_MAX, operations))
     }
   }
@@ -112,14 +113,17 @@ async function trialOf(side: Side, row: Row, trialSeconds = row.scenario.trialSe
   await untilIdle(store)
   const before = await traffic()
   const cpuBefore = threadCpuSeconds(store.pids)
+  const callsBefore = writeCalls(store.pids)
   const run = await store.run(row, trialSeconds)
   await delay(SETTLE_MS)
   const cpu = threadCpuSeconds(store.pids) - cpuBefore
+  const calls = writeCalls(store.pids) - callsBefore
   const after = await traffic()
   noteFailures(side, run)
   const { operations, seconds, p50Ms, p99Ms } = run
   return {
     cpuMicroseconds: (cpu * 1e6) / operations,
+    writeCalls: calls / operations,
     perSecond: operations / seconds,
     p50Ms,
     p99Ms,

@@ -12,6 +12,7 @@ import {
   headlineTable,
   rivalsTable,
   rowsTable,
+  sharingTable,
   sizesTable,
   tlsTable,
   trafficTable,
@@ -34,6 +35,7 @@ export function publish(machine: string, results: readonly Result[], footprints:
   publishBlock('others', rowsTable(others, 'none'))
   publishBlock('traffic', trafficTable(results))
   publishBlock('sizes', sizesTable(results))
+  publishBlock('sharing', sharingTable(results))
 }
 
 /** Makes this machine the planner's reference. `results` must have all rows. */

@@ -1,6 +1,8 @@
 // What the requests benchmark measures. A scenario is a bucket with its keys and its callers, which use all nodes. It
 // has a row for each operation and each number of callers, such as `resp-put-64`.
 
+import { CALLERS_PER_BUSY_NODE } from '../../../src/tools/capacity/measured.ts'
+
 export type Operation = 'get' | 'put'
 export type Rival = 'etcd' | 'redis'
 
@@ -35,8 +37,11 @@ export interface Stage {
   readonly scenarios: readonly Scenario[]
 }
 
-/** The callers of a node that is as busy as it can be. The load grows with the cluster, as behind a load balancer. */
-const CALLERS_PER_BUSY_NODE = 128
+/**
+ * The callers of each of twelve nodes, as behind a load balancer. With one, the cores are still busy, but requests have
+ * hardly any message to share.
+ */
+const CALLERS_PER_NODE = [CALLERS_PER_BUSY_NODE, 32, 8, 1]
 
 const LWW = { conflict: 'lww' }
 const SINGLE = { operations: ['get', 'put'], keys: 10_000, callers: [64], depth: 1, trialSeconds: 0.5 } as const
@@ -47,14 +52,20 @@ const HOT = { ...HTTP, operations: ['get'], keys: 1 } as const
  * Nodes that serve only HTTP, so that these stages differ in nothing but their size or TLS. When many nodes share the
  * cores, a request waits longer. So the trials are longer too, and a slow replica must not be replaced by a fallback.
  */
-function httpStage(name: string, nodes: number, callers: readonly number[]): Stage {
+function httpStage(name: string, nodes: number, callers: readonly number[], hasClient = false): Stage {
   const bucket = { ...HTTP.bucket, sloppy: false }
-  return { nodes, scenarios: [{ ...HTTP, name, bucket, callers, trialSeconds: nodes > 6 ? 1.5 : 1 }] }
+  const plain: Scenario = { ...HTTP, name, bucket, callers, trialSeconds: nodes > 6 ? 1.5 : 1 }
+  const client: Scenario = { ...plain, name: `${name}-client`, via: 'client', callers: SINGLE.callers }
+  return { nodes, scenarios: hasClient ? [plain, client] : [plain] }
 }
 
 export const STAGES: readonly Stage[] = [
-  // With one caller for each node, the cores are still busy, but requests have hardly any message to share.
-  httpStage('size-12', 12, [CALLERS_PER_BUSY_NODE * 12, 12]),
+  httpStage(
+    'size-12',
+    12,
+    CALLERS_PER_NODE.map((callers) => 12 * callers),
+    true,
+  ),
   httpStage('size-3', 3, [CALLERS_PER_BUSY_NODE * 3]),
   httpStage('http', 3, [1, 96]),
   { ...httpStage('tls', 3, [96]), isSecure: true },
@@ -78,6 +89,10 @@ export function rowsOf(scenario: Scenario): Row[] {
       return { name, scenario, operation, callers }
     }),
   )
+}
+
+export function isOfSize({ name }: Row): boolean {
+  return name.startsWith('size-')
 }
 
 /** A name is `all`, a row's name, or the first words of one, as in `resp` or `resp-put`. */

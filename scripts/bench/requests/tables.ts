@@ -6,7 +6,7 @@ import { figure, headlineFigure } from '../parts/figures.ts'
 import { markdown, whole } from '../parts/report.ts'
 import type { Footprint } from './footprint.ts'
 import type { Result, Side, Trial } from './measure.ts'
-import type { Row } from './rows.ts'
+import { isOfSize, type Row } from './rows.ts'
 
 type Column = readonly [title: string, field: keyof Trial]
 
@@ -87,6 +87,22 @@ export function sizesTable(results: readonly Result[]): string {
     cpuLine(results, '12, one caller each', 'size-12-*-12'),
   ]
   return markdown(['Nodes', ...CPU_TITLES], lines)
+}
+
+/** How often the nodes write to a socket or a file for one request of the `size` rows. Shared messages take one call. */
+export function sharingTable(results: readonly Result[]): string {
+  const sized = results.filter(({ row }) => isOfSize(row))
+  const lines = [...Map.groupBy(sized, ({ row }) => loadOf(row))].map(([load, own]) => {
+    const callsOf = (operation: Row['operation']): string =>
+      headlineFigure(valuesOf(own.find(({ row }) => row.operation === operation)?.sides[0], 'writeCalls'))
+    return [load, callsOf('get'), callsOf('put')]
+  })
+  return markdown(['Nodes and callers', 'System calls of a read', 'Of a write'], lines)
+}
+
+function loadOf({ scenario, callers }: Row): string {
+  const nodes = Number(scenario.name.split('-')[1])
+  return `${nodes} nodes, ${scenario.via === 'client' ? `${callers} in one Node client` : `${callers / nodes} each`}`
 }
 
 export function tlsTable(results: readonly Result[]): string {

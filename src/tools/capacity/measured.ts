@@ -44,6 +44,9 @@ export interface CostModel {
 /** All CPU times are those of one core of this machine, the reference core. */
 export const REFERENCE_MACHINE = 'AMD EPYC, 2 cores, 24 GiB, Linux 7.3.0-fc-v793, Node v24.21.0'
 
+/** The HTTP requests in flight on each node in the `size` rows. With fewer, they share fewer messages, and cost more. */
+export const CALLERS_PER_BUSY_NODE = 128
+
 /** The CPU microseconds of one operation, summed over all nodes, by benchmark row. They include no margin. */
 export const MEASURED_ROWS = {
   'http-get-96': 47.6,

@@ -10,12 +10,27 @@ import type { Side, Trial } from '../../../scripts/bench/requests/measure.ts'
 import { excerptsOf } from '../../../scripts/bench/requests/publish.ts'
 import { type Row, selected, STAGES } from '../../../scripts/bench/requests/rows.ts'
 import { loadedStore } from '../../../scripts/bench/requests/store.ts'
-import { headlineTable, rivalsTable, rowsTable, sizesTable, tlsTable } from '../../../scripts/bench/requests/tables.ts'
+import {
+  headlineTable,
+  rivalsTable,
+  rowsTable,
+  sharingTable,
+  sizesTable,
+  tlsTable,
+} from '../../../scripts/bench/requests/tables.ts'
 import { PROJECT_ROOT } from '../../../scripts/release/checkout.ts'
 import { MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts'
 
 const rowsNamed = (name: string): Row[] => STAGES.flatMap((stage) => selected(stage, [name]))
-const TRIAL: Trial = { cpuMicroseconds: 100, perSecond: 1000, p50Ms: 1, p99Ms: 10, clientBytes: 0, peerBytes: 0 }
+const TRIAL: Trial = {
+  cpuMicroseconds: 100,
+  perSecond: 1000,
+  p50Ms: 1,
+  p99Ms: 10,
+  clientBytes: 0,
+  peerBytes: 0,
+  writeCalls: 0,
+}
 
 function sideOf(name: string, ...trials: Partial<Trial>[]): Side {
   const store = { name, pids: [], run: () => Promise.reject(new Error('this store does not run')) }
@@ -69,6 +84,19 @@ test('the tables of sizes and of TLS take each line from its own rows', () => {
     '| 12, one caller each | 12 | 1,000 |',
   ])
   expect(tlsTable(results).split('\n').slice(2)).toEqual(['| Plain | 96 | 1,100 |', '| With TLS | 110 | 1,100 |'])
+})
+
+test('the table of shared messages has a line for each load of the size rows', () => {
+  const results = ['http', 'size'].flatMap(rowsNamed).map((row) => {
+    const writeCalls = (row.operation === 'put' ? 192 : 96) / row.callers
+    return { row, sides: [sideOf('Quorate', { writeCalls })] }
+  })
+  expect(sharingTable(results).split('\n').slice(4)).toEqual([
+    '| 12 nodes, 8 each | 1 | 2 |',
+    '| 12 nodes, 1 each | 8 | 16 |',
+    '| 12 nodes, 64 in one Node client | 1.5 | 3 |',
+    '| 3 nodes, 128 each | 0.25 | 0.5 |',
+  ])
 })
 
 test("the table of rivals divides Quorate's CPU time by the other store's", () => {

@@ -2,7 +2,13 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { MEASURED, MEASURED_ROWS, REFERENCE_MACHINE, requestCost } from '../../../src/tools/capacity/measured.ts'
+import {
+  CALLERS_PER_BUSY_NODE,
+  MEASURED,
+  MEASURED_ROWS,
+  REFERENCE_MACHINE,
+  requestCost,
+} from '../../../src/tools/capacity/measured.ts'
 import type { CapacityPlan } from '../../../src/tools/capacity/plan.ts'
 import { runCli } from '../cli/fake-node.ts'
 
@@ -32,6 +38,13 @@ test('the manual states the process overhead', () => {
 test('a plan names the machine that its costs are from', async () => {
   const report = await planned('--items 1000 --value-size 100 --reads 1 --writes 1 --core-speed 0.5')
   expect(report).toContain(`measured on  ${REFERENCE_MACHINE}\nyour cores   0.5 times as fast`)
+})
+
+test('a plan names the callers that its costs assume, and the manual has their messages', async () => {
+  const report = await planned('--items 1000 --value-size 100 --reads 1 --writes 1')
+  expect(report).toContain(`callers      ${CALLERS_PER_BUSY_NODE} over HTTP on each node`)
+  expect(page('reference/performance')).toContain(`| 12 nodes, ${CALLERS_PER_BUSY_NODE} each |`)
+  expect(page('operations/capacity')).toContain(`with ${CALLERS_PER_BUSY_NODE} HTTP callers on each node`)
 })
 
 test.each([

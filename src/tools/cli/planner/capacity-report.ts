@@ -5,7 +5,7 @@ import type { CacheFit } from '../../capacity/eviction.ts'
 import type { HotKeyRates } from '../../capacity/hot-key.ts'
 import type { NodeLoss } from '../../capacity/loss.ts'
 import { processBudget } from '../../capacity/machine.ts'
-import { REFERENCE_MACHINE } from '../../capacity/measured.ts'
+import { CALLERS_PER_BUSY_NODE, REFERENCE_MACHINE } from '../../capacity/measured.ts'
 import {
   type CapacityPlan,
   type CapacityQuery,
@@ -85,6 +85,10 @@ export async function printPlan(
   await printFacts(io, [
     ['measured on', REFERENCE_MACHINE],
     ['your cores', `${query.coreSpeed ?? 1} times as fast; --core-speed changes that`],
+    [
+      'callers',
+      `${CALLERS_PER_BUSY_NODE} over HTTP on each node; with fewer, a request shares fewer messages and costs more`,
+    ],
   ])
   await printHeading(io, 'How to start it')
   await print(io, settingsOf(query, plan))
