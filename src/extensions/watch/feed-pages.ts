@@ -7,6 +7,7 @@
 
 import type { FeedCursor } from './feed-cursor.ts'
 import { type Comparison, FeedPage, type FeedPageDeps, PAGE_BYTES_MAX, type PageQuery } from './feed-page.ts'
+import { FeedTurns } from './feed-turns.ts'
 import { SharedCalls } from './shared-calls.ts'
 import { Semaphore } from '../../support/semaphore.ts'
 
@@ -14,17 +15,21 @@ export const SCANNING_PAGES_MAX = 4
 /** The most bytes that all pages read at once. Scanning pages can use only half of it. */
 const READING_BYTES_MAX = 2 * SCANNING_PAGES_MAX * PAGE_BYTES_MAX
 
-/** Spaces out the pages of a token with a rate. */
+/** Makes the pages of a token with a rate take turns (`feed-turns.ts`). */
 export interface Pacing {
   readonly tenant: string
-  /** Waits for a page's turn. The result ends the turn, and takes `FeedPage.work`. */
-  readonly takeTurn: () => Promise<(work: number) => void>
+  /** The `FeedPage.work` that its pages may do in a second. */
+  readonly workPerSecond: number
 }
+
+/** A page, or why none was filled. `no-turn` means that its tenant's other pages have kept it waiting for too long. */
+export type PageResult = FeedPage | 'overloaded' | 'no-turn'
 
 export class FeedPages {
   readonly #deps: FeedPageDeps
   readonly #scans: Semaphore
-  readonly #calls = new WeakMap<FeedCursor, SharedCalls<FeedPage | 'overloaded'>>()
+  readonly #turns = new Map<string, FeedTurns>()
+  readonly #calls = new WeakMap<FeedCursor, SharedCalls<PageResult>>()
   readonly #comparisons = new WeakMap<FeedCursor, Comparison>()
 
   constructor(deps: Omit<FeedPageDeps, 'reads'>) {
@@ -35,41 +40,38 @@ export class FeedPages {
   /**
    * Returns the page after the cursor. A cursor belongs to one feed, so it implies the bucket, prefix and partitions.
    */
-  after(cursor: FeedCursor, query: PageQuery, pacing?: Pacing): Promise<FeedPage | 'overloaded'> {
+  after(cursor: FeedCursor, query: PageQuery, pacing?: Pacing): Promise<PageResult> {
     const { view, stored, limit, timeoutMs, skipsLost } = query
-    const calls = this.#calls.get(cursor) ?? new SharedCalls<FeedPage | 'overloaded'>(this.#deps.clock)
+    const calls = this.#calls.get(cursor) ?? new SharedCalls<PageResult>(this.#deps.clock)
     this.#calls.set(cursor, calls)
     const { version } = view.settingsOf(stored)
     const name = `${view.membersDigest} ${version} ${limit} ${timeoutMs} ${skipsLost} ${pacing?.tenant ?? ''}`
-    if (pacing) return calls.runDeferred(name, 0, (begin) => this.#fillInTurn(cursor, query, pacing, begin))
-    if (this.#comparisons.get(cursor)?.isCaughtUp) return calls.run(name, () => this.#fill(cursor, query))
+    const isCaughtUp = this.#comparisons.get(cursor)?.isCaughtUp === true
+    if (isCaughtUp && pacing === undefined) return calls.run(name, () => this.#fill(cursor, query))
     const { clock } = this.#deps
     const givesUpAt = clock.monotonic() + timeoutMs / 2
-    // Equal pages run one after another, so that more consumers share each.
-    return calls.runDeferred(name, timeoutMs / 4, async (begin) => {
-      using slot = await this.#scans.reserveWithin(1, Math.max(0, givesUpAt - clock.monotonic()), this.#deps.clock)
+    const fill = async (begin: () => void): Promise<PageResult> => {
+      const waitMs = Math.max(0, givesUpAt - clock.monotonic())
+      using slot = isCaughtUp ? undefined : await this.#scans.reserveWithin(1, waitMs, clock)
       begin()
       return slot === null ? 'overloaded' : await this.#fill(cursor, query)
-    })
+    }
+    if (pacing) return calls.runDeferred(name, 0, (begin) => this.#inTurn(pacing, timeoutMs / 4, () => fill(begin)))
+    // Equal pages run one after another, so that more consumers share each.
+    return calls.runDeferred(name, timeoutMs / 4, fill)
   }
 
-  /** A tenant's pages have a queue of their own, in which its other consumers with this cursor can join them. */
-  async #fillInTurn(
-    cursor: FeedCursor,
-    query: PageQuery,
-    { takeTurn }: Pacing,
-    begin: () => void,
-  ): Promise<FeedPage | 'overloaded'> {
-    const endTurn = await takeTurn()
-    let work = 0
-    try {
-      begin()
-      const page = await this.#fill(cursor, query)
-      if (page !== 'overloaded') work = page.work
-      return page
-    } finally {
-      endTurn(work)
-    }
+  async #inTurn(
+    { tenant, workPerSecond }: Pacing,
+    waitMs: number,
+    fill: () => Promise<PageResult>,
+  ): Promise<PageResult> {
+    const turns = this.#turns.getOrInsertComputed(tenant, () => new FeedTurns(this.#deps.clock))
+    const endTurn = await turns.take(waitMs)
+    if (endTurn === null) return 'no-turn'
+    const page = await fill()
+    endTurn(typeof page === 'string' ? 0 : (1000 * page.work) / workPerSecond)
+    return page
   }
 
   async #fill(cursor: FeedCursor, query: PageQuery): Promise<FeedPage | 'overloaded'> {

@@ -18,7 +18,7 @@ export interface Pass {
   readonly end: () => void
 }
 
-export interface Timers {
+interface Timers {
   monotonic(): number
   after(delayMs: number, callback: () => void): void
 }

@@ -348,7 +348,7 @@ export interface ChangesPage {
   readonly more: boolean
 }
 
-export type ChangesFailure = Exclude<Awaited<ReturnType<NodeApi['changes']>>, { readonly type: 'changes' }>
+export type ChangesFailure = Exclude<Awaited<ReturnType<NodeApi['changes']>>, { readonly type: 'changes' | 'no-turn' }>
 export type ChangesResult = ChangesPage | ChangesFailure | Rejected
 
 interface Signatures {

@@ -10,7 +10,6 @@
 
 import type { EventLoop } from './admission.ts'
 import { Allowance, type Pass } from './allowance.ts'
-import { FeedTurns } from './feed-turns.ts'
 
 export const RATE_MAX = 1_000_000_000
 export const BYTES_PER_UNIT = 4096
@@ -29,6 +28,7 @@ const SMALL_SHARE = 0.9
 const PACE_MS = 2000
 /** The estimate for a page, or a large body whose keys are not counted yet: a thousand small keys with their values. */
 const PAGE_COST = 2000
+const FEED_WORK_PER_SECOND_MIN = 2000
 /** The time between two refusals. A body adds to it, because the node must read that to discard it. */
 const REFUSAL_MS = 20
 const REFUSED_BYTES_PER_MS = 4096
@@ -66,12 +66,11 @@ export class TokenRate {
   readonly #loop: EventLoop
   readonly #small: Allowance
   readonly #large: Allowance
-  readonly #feedTurns: FeedTurns
   /** The cost of a small call's last read. No small deposit is less, because a request does not show a value's size. */
   #lastRead = 0
   /**
    * The deposit for a script, whose text does not show its run time. It starts high, so that a pipeline of slow scripts
-   * cannot start before the first is charged, and halves with each quicker one. It leaves half the balance to other calls.
+   * cannot start before the first is charged, and halves with each quicker one. It is at most half the rate.
    */
   #scriptCost: number
   /** What small calls have cost in a second, as of `atMs`. It decays exponentially. */
@@ -83,7 +82,6 @@ export class TokenRate {
     this.#loop = loop
     this.#small = new Allowance(perSecond, false, loop)
     this.#large = new Allowance(perSecond, true, loop)
-    this.#feedTurns = new FeedTurns(loop)
     this.#scriptCost = perSecond / 2
   }
 
@@ -94,6 +92,11 @@ export class TokenRate {
   /** The most keys in a page of a feed. A page that takes the token long to pay for would load the node in bursts. */
   get feedPageKeysMax(): number {
     return Math.min(RATED_PAGE_KEYS_MAX, Math.max(RATED_SLICE_KEYS, Math.floor(this.perSecond / 4)))
+  }
+
+  /** The partitions and keys that its feed pages may examine in a second (`watch/feed-turns.ts`). */
+  get feedWorkPerSecond(): number {
+    return Math.max(FEED_WORK_PER_SECOND_MIN, this.perSecond)
   }
 
   change(perSecond: number): void {
@@ -130,9 +133,6 @@ export class TokenRate {
     while (pass === null && isWanted()) pass = await allowance.enter(this.#estimateOf(call), HOLD_MS_MAX, true)
     return pass ?? allowance.deposit(0)
   }
-
-  /** See `FeedTurns.take`. */
-  readonly takeFeedTurn = (): Promise<(work: number) => void> => this.#feedTurns.take(this.perSecond)
 
   /** Delays a refusal by up to `waitMs`, because callers that ignore its advice would load the node with refusals. */
   holdRefusal({ bytes = 0 }: RatedCall, waitMs: number): Promise<void> {

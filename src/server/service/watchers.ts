@@ -5,8 +5,8 @@
 
 import type { GetOutcome, WrongBucketMode } from '../../dynamo/coordinator/operations.ts'
 import { asWritten } from '../../core/causality/touch.ts'
-import type { ChangesOutcome } from '../../extensions/watch/feed.ts'
 import type { NodeApi } from '../node/node.ts'
+import type { Pass } from './allowance.ts'
 import { checkNames, checkPrefix, checkRange, checkReady } from './checks.ts'
 import { countChanges, countRequest } from './costs.ts'
 import {
@@ -55,6 +55,8 @@ export interface Feed extends Watcher {
 
 /** Called at most once, if the service ends a watcher. */
 type OnEnd = (why: Rejected) => void
+
+type ReadPage = (cursor: string | null, waitMs: number) => ReturnType<NodeApi['changes']>
 
 interface Entry {
   readonly request: BucketRequest
@@ -142,20 +144,20 @@ export class Watchers {
       const pass =
         firstPass ?? (rate && (await rate.waitToEnter({ kind: 'page', mayIdle: !hasMore }, () => !signal.aborted)))
       const options = { bucket, lastEventId, prefix, shard, timeoutMs, skipsLost, hasRoomFor, signal }
-      const pacing = rate && { tenant: principal.name, takeTurn: rate.takeFeedTurn }
+      const tenant = this.#deps.access.tenantOf(principal) ?? ''
+      const pacing = rate && { tenant, workPerSecond: rate.feedWorkPerSecond }
       const keysMax = Math.min(limit, rate?.feedPageKeysMax ?? limit)
-      const read = (from: string | null, ms: number): Promise<ChangesOutcome> =>
+      const read: ReadPage = (from, ms) =>
         this.#node.changes({ ...options, cursor: from, limit: keysMax, waitMs: ms, pacing })
-      // The first page has a deposit, which must not be held while it waits for a change.
-      const looksFirst = firstPass !== undefined && waitMs > 0
+      const deposit = firstPass
       firstPass = undefined
-      let outcome = await read(cursor, looksFirst ? 0 : waitMs)
-      if (looksFirst && outcome.type === 'changes' && outcome.changes.length === 0 && !outcome.more) {
-        pass?.end()
-        outcome = await read(cursor && outcome.cursor, waitMs)
-      }
+      let outcome = await (deposit ? readFirstPage(read, cursor, waitMs, deposit) : read(cursor, waitMs))
+      // A stream that is open is slowed instead of refused.
+      while (outcome.type === 'no-turn' && deposit === undefined && !signal.aborted)
+        outcome = await read(cursor, waitMs)
       const rejection = this.#deps.access.authorize(principal, 'read', { operation: 'changes', bucket })
       if (rejection !== null || this.#isDraining) return rejection ?? DRAINING
+      if (outcome.type === 'no-turn') return noTurn(tenant)
       if (outcome.type !== 'changes') return outcome
       const charged = { ...request, principal: { ...principal, pass } }
       countChanges(countRequest(this.#deps, 'changes', charged, { bucket }), outcome.changes)
@@ -225,6 +227,23 @@ export class Watchers {
     const context = seal({ bucket, key }, read.context, this.#deps)
     return read.type === 'found' ? { ...read, versions: asWritten(read.versions), context } : { ...read, context }
   }
+}
+
+/** The first page of a token with a rate has a deposit, which must not be held while it waits for a change. */
+async function readFirstPage(read: ReadPage, cursor: string | null, waitMs: number, pass: Pass): ReturnType<ReadPage> {
+  const first = await read(cursor, 0)
+  if (waitMs === 0 || first.type !== 'changes' || first.changes.length > 0 || first.more) return first
+  pass.end()
+  // A consumer without a cursor must start over, and not expire, if its bucket is cleared meanwhile.
+  const later = await read(cursor === null ? null : first.cursor, waitMs)
+  return later.type === 'no-turn' ? first : later
+}
+
+function noTurn(tenant: string): Rejected {
+  return rejected(
+    'too-many-watchers',
+    `the token "${tenant}" has a rate, and its readers of change feeds need more than their share of this node's time; close some of them, use another node or retry`,
+  )
 }
 
 export const SHARD_WANTED: string = `an index and a count of at most ${SHARDS_MAX}, from 0/4 to 3/4 for four shards`

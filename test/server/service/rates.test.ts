@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { createClient } from '../../../src/clients/client/index.ts'
+import { FeedTurns } from '../../../src/extensions/watch/feed-turns.ts'
 import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
 import { BodyBudget } from '../../../src/server/http/requests/body-budget.ts'
 import { createHttpServer } from '../../../src/server/http/server.ts'
@@ -230,7 +231,6 @@ test('concurrent large listings and feed pages do not pass together, and small l
   // No deposit lapses and no wait ends, however long a listing takes.
   loop.after = () => {}
   vi.spyOn(rate, 'holdRefusal').mockResolvedValue()
-  vi.spyOn(rate, 'takeFeedTurn').mockResolvedValue(() => {})
   const passing = async (count: number, path: string): Promise<number> => {
     pay()
     const answers = await Promise.all(Array.from({ length: count }, () => ask('tenant', 'GET', path)))
@@ -244,21 +244,49 @@ test('concurrent large listings and feed pages do not pass together, and small l
   expect(await passing(8, `changes/b?wait=10s&cursor=${cursor as unknown as string}`)).toBe(2)
 })
 
-test('each page of a tenant’s feed takes a turn, also when a write wakes its reader, and other tokens take none', async () => {
-  const { ask, puts, rate } = await serve()
-  const works: number[] = []
-  const turns = vi.spyOn(rate, 'takeFeedTurn').mockResolvedValue((work) => void works.push(work))
-  const { cursor } = (await ask('ops', 'GET', 'changes/b')).json()
-  const path = `changes/b?wait=30s&cursor=${cursor as unknown as string}`
-  const [own, other] = [ask('tenant', 'GET', path), ask('ops', 'GET', path)]
-  await vi.waitUntil(() => works.length >= 2)
-  await ask('ops', 'POST', 'batch', puts(1))
-  for (const page of [await own, await other]) expect(page.json()['changes']).toHaveLength(1)
-  // The last page has read one key, and has moved the cursor in its partition.
-  expect([works[0], works.at(-1)]).toEqual([0, 2])
+/** A caught-up feed, whose tenant gets its turns from `take`. */
+async function feedWithTurns(take: FeedTurns['take']) {
+  const served = await serve()
+  const turns = vi.spyOn(FeedTurns.prototype, 'take').mockImplementation(take)
+  onTestFinished(() => turns.mockRestore())
+  const cursor = (await served.ask('ops', 'GET', 'changes/b')).json()['cursor'] as unknown as string
+  return { ...served, turns, path: `changes/b?cursor=${cursor}` }
+}
 
-  turns.mockReturnValue(new Promise(() => {}))
-  expect((await ask('ops', 'GET', path)).json()['changes']).toHaveLength(1)
+test('each page of a tenant’s feed takes a turn, also when a write wakes its reader', async () => {
+  const pauses: number[] = []
+  const { ask, puts, rate, path } = await feedWithTurns(() => Promise.resolve((ms) => void pauses.push(ms)))
+  const page = ask('tenant', 'GET', `${path}&wait=30s`)
+  await vi.waitUntil(() => pauses.length >= 2)
+  await ask('ops', 'POST', 'batch', puts(1))
+  expect((await page).json()['changes']).toHaveLength(1)
+  // The last page has read one key, and has moved the cursor in its partition.
+  expect([pauses[0], pauses.at(-1)]).toEqual([0, (2 * 1000) / rate.feedWorkPerSecond])
+})
+
+test('without a turn, a tenant’s request is refused, its long poll ends empty, and other tokens go on', async () => {
+  const { ask, turns, path } = await feedWithTurns(() => Promise.resolve(null))
+  const refused = await ask('tenant', 'GET', path)
+  expect([refused.status, refused.json()['code']]).toEqual([429, 'too-many-watchers'])
+  expect((await ask('ops', 'GET', path)).status).toBe(200)
+  turns.mockResolvedValueOnce(() => {})
+  expect((await ask('tenant', 'GET', `${path}&wait=1s`)).json()).toMatchObject({ changes: [], more: false })
+})
+
+test('a tenant’s open stream outwaits the pages that get no turn', async () => {
+  const { ask, open, puts, turns, path, node } = await feedWithTurns(() => Promise.resolve(null))
+  turns.mockResolvedValueOnce(() => {})
+  const read = node.changes.bind(node)
+  vi.spyOn(node, 'changes').mockImplementationOnce(read).mockResolvedValueOnce({ type: 'no-turn' })
+  const response = await open('tenant', 'GET', path, undefined, { accept: 'text/event-stream' })
+  await vi.waitUntil(() => turns.mock.calls.length >= 2)
+  await ask('ops', 'POST', 'batch', puts(1))
+  turns.mockResolvedValue(() => {})
+  let text = ''
+  for await (const chunk of response.body.pipeThrough(new TextDecoderStream()))
+    if ((text += chunk).includes('k0')) break
+  expect(text).toContain('k0')
+  expect(text).not.toContain('event: error')
 })
 
 test('renewals and releases pass in debt and are counted, but no other write passes with them', async () => {

@@ -1,9 +1,7 @@
 // The decisions of a token's rate, for random mixes of calls on a fake clock.
 
-import { setImmediate } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { FEED_TURN_MS_MAX, FEED_WORK_PER_SECOND_MIN } from '../../../src/server/service/feed-turns.ts'
 import { type RatedCall, TokenRate } from '../../../src/server/service/token-rate.ts'
 
 const RATE = 1000
@@ -23,8 +21,6 @@ function world() {
   return {
     rate,
     spent,
-    after,
-    now: (): number => nowMs,
     step: (): void => {
       nowMs += STEP_MS
       const due = timers.filter(({ atMs }) => atMs <= nowMs)
@@ -148,26 +144,4 @@ test('one script that runs, however slow the last one was, makes no other call w
   rate.chargeScript(10 * RATE)
   expect(rate.tryEnter(SCRIPT)).not.toBeNull()
   expect(rate.tryEnter(SMALL)).not.toBeNull()
-})
-
-test('feed pages start in order and within their work a second, and a slow page holds up no other for long', async () => {
-  const page = fc.record({ work: fc.integer({ min: 0, max: 512 }), isSlow: fc.boolean() })
-  await fc.assert(
-    fc.asyncProperty(fc.array(page, { minLength: 1, maxLength: 20 }), async (pages) => {
-      const { rate, step, after, now } = world()
-      const startedAt: number[] = []
-      for (const [at, { work, isSlow }] of pages.entries())
-        void rate.takeFeedTurn().then((end) => {
-          expect(startedAt.push(now())).toBe(at + 1)
-          return isSlow ? after(5000, () => end(work)) : end(work)
-        })
-      for (await setImmediate(); startedAt.length < pages.length; await setImmediate()) step()
-      for (const [at, { work, isSlow }] of pages.slice(0, -1).entries()) {
-        const dueMs = isSlow ? FEED_TURN_MS_MAX : Math.floor((1000 * work) / FEED_WORK_PER_SECOND_MIN)
-        expect(startedAt[at + 1] - startedAt[at]).toBe(STEP_MS * Math.ceil(dueMs / STEP_MS))
-      }
-      expect(rate.debtMsOf(PAGE)).toBe(0)
-    }),
-    OPTIONS,
-  )
 })

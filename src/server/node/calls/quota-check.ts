@@ -214,7 +214,7 @@ function limitsOf(call: AnyCall, meter: Meter, quotaBytes: number): Partial<Tran
   const record = ops.find(({ op, key }) => op === 'put' && isRecordKey(key))
   const exempt = record && { key: record.key, extraBytes: mayGrow ? RECORD_BYTES_MAX : 0 }
   if (mayGrow) return { growthBytesMax, exempt }
-  // A transaction that adds a key is refused anyway, so it leaves the margin to those that can commit.
+  // A transaction that adds a key is refused anyway. If its operations show that, it leaves the margin to the others.
   const written = ops.filter((op) => storesValue(op) && op.key !== exempt?.key).map(({ key }) => key)
   return { growthBytesMax, exempt, storedOnly: new Set(hasMargin ? written : keys) }
 }
