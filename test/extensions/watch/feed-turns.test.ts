@@ -6,10 +6,10 @@ import { expect, test } from 'vitest'
 import { FeedTurns, PAUSE_MS_MAX, TURN_MS_MAX } from '../../../src/extensions/watch/feed-turns.ts'
 
 /** Asks for all turns at once, and returns when each page has started, or null if it has given up. */
-async function startTimesOf(pages, waitMs) {
+async function startTimesOf(pages: { fillMs: number; pauseMs: number }[], waitMs: number) {
   let nowMs = 0
-  const timers = new Set()
-  const after = (ms, callback) => {
+  const timers = new Set<{ atMs: number; callback: () => void }>()
+  const after = (ms: number, callback: () => void) => {
     const timer = { atMs: nowMs + ms, callback }
     timers.add(timer)
     return { cancel: () => void timers.delete(timer) }
