@@ -30,7 +30,7 @@ const PACE_MS = 2000
 const PAGE_COST = 2000
 const FEED_WORK_PER_SECOND_MIN = 2000
 /** The time between two refusals. A body adds to it, because the node must read that to discard it. */
-const REFUSAL_MS = 20
+const REFUSAL_MS = 100
 const REFUSED_BYTES_PER_MS = 4096
 /** The time between two renewals beyond the rate, and the longest wait for that, which a lock must outlast. */
 const RENEWAL_MS = 5

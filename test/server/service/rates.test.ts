@@ -260,8 +260,8 @@ test('each page of a tenant’s feed takes a turn, also when a write wakes its r
   await vi.waitUntil(() => pauses.length >= 2)
   await ask('ops', 'POST', 'batch', puts(1))
   expect((await page).json()['changes']).toHaveLength(1)
-  // The last page has read one key, and has moved the cursor in its partition.
-  expect([pauses[0], pauses.at(-1)]).toEqual([0, (2 * 1000) / rate.feedWorkPerSecond])
+  // The last page has read one key, and has moved the cursor in one of its 16 partitions.
+  expect([pauses[0], pauses.at(-1)]).toEqual([0, ((1 + 1 + 16 / 8) * 1000) / rate.feedWorkPerSecond])
 })
 
 test('without a turn, a tenant’s request is refused, its long poll ends empty, and other tokens go on', async () => {
