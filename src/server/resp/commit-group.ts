@@ -21,7 +21,7 @@ import { COMMIT_GROUP_MS, COMMIT_MS } from './limits.ts'
 
 export interface Commit extends Pick<
   TransactRequest,
-  'onlyOverwrites' | 'hasFallback' | 'isReadOnly' | 'unlockedKeys'
+  'onlyOverwrites' | 'hasFallback' | 'argumentBytes' | 'isReadOnly' | 'unlockedKeys'
 > {
   readonly target: Target
   readonly keys: readonly string[]
@@ -101,6 +101,7 @@ export class CommitGroup {
       commitMs: COMMIT_MS + Math.ceil((request.timeoutMs - COMMIT_MS) / 2),
       keys: [anchor, ...members.flatMap(({ keys }) => keys)],
       onlyOverwrites: members.every(({ onlyOverwrites }) => onlyOverwrites),
+      argumentBytes: members.reduce((sum, { argumentBytes = 0 }) => sum + argumentBytes, 0),
       program: (cells, nowMs) => this.#runAll(cells, nowMs),
     })
     if (outcome.type === 'committed') return true

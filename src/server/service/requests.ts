@@ -188,6 +188,8 @@ export interface TransactRequest
   /** See `TransactOptions`. */
   readonly hasFallback?: boolean | undefined
   /** See `TransactOptions`. */
+  readonly argumentBytes?: number | undefined
+  /** See `TransactOptions`. */
   readonly commitMs?: number
   /** See `TransactOptions`. */
   readonly isReadOnly?: boolean | undefined

@@ -47,7 +47,7 @@ export function transactOptions(
 ): TransactOptions | TransactionTooLarge | Rejected {
   const { principal, bucket, ops: requested = [], program, onlyOverwrites, commitMs, arrivedBeforeDrain } = request
   const { valueBytesMax } = deps.limits
-  const { isReadOnly, unlockedKeys, hasFallback } = request
+  const { isReadOnly, unlockedKeys, hasFallback, argumentBytes } = request
   const keys = [...new Set(request.keys ?? requested.map(({ key }) => key))].sort()
   const isWrite = mayWrite({ ops: requested, program, isReadOnly })
   const bytes = requested.reduce((sum, one) => sum + (one.op === 'put' ? one.content.bytes.length : 0), 0)
@@ -81,6 +81,7 @@ export function transactOptions(
     isReadOnly,
     unlockedKeys,
     hasFallback,
+    argumentBytes,
   }
   return key === undefined ? NO_KEYS : { bucket, key, keys, ops, valueBytesMax, commitMs, timeoutMs: 0, ...ofProgram }
 }

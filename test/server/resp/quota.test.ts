@@ -57,6 +57,25 @@ test('an atomic database', async () => {
   await vi.waitUntil(async () => (await client.pipeline('SET new v'))[0] === '+OK')
 })
 
+test.for([
+  [4, 'v'.repeat(200), 8],
+  [5, '', 200],
+] as const)('wide MULTIs stop near the quota without a periodic measurement: database %i', async (given) => {
+  const [database, value, keyLength] = given
+  const quotaBytes = 100_000
+  await ports.nodes[0]!.putBucket(`redis-${database}`, { conflict: 'atomic', quotaBytes })
+  const client = await ports.connect(0)
+  await client.send('SELECT', String(database))
+  let stored = 0
+  for (; stored < 4; stored++) {
+    const sets = Array.from({ length: 300 }, (_, at) => ['SET', `${stored}-${at}`.padEnd(keyLength, '-'), value])
+    if (isOom((await client.pipeline('MULTI', ...sets, 'EXEC')).at(-1))) break
+    // A measurement counts only the writes that are stored, which this read waits for.
+    await client.send('EXISTS', ...sets.map(([, key]) => key!))
+  }
+  expect(stored).toBe(2)
+})
+
 test('an lww database', async () => {
   const client = await fullDatabase(2)
   const replies = await client.pipeline('SET new v', 'SET a longer', 'SET other v', 'DEL b')

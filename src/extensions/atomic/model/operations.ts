@@ -62,6 +62,8 @@ export interface TransactOptions extends KeyOptions, RetryOptions {
    * first message if this node's own copies of its keys are too large, although those may be stale.
    */
   readonly hasFallback?: boolean | undefined
+  /** The size of the keys and values that `program` was given to write, which a quota takes for its growth. */
+  readonly argumentBytes?: number | undefined
   /** Whether `program` changes nothing, so that it needs no permission to write, and usually no locks. */
   readonly isReadOnly?: boolean | undefined
   /**

@@ -95,7 +95,7 @@ export class QuotaCheck {
       if (bytes === 0 && this.#admitsWithoutGrowth(call, meter, quotaBytes)) admitted.push(call)
       else if (bytes > 0 && isSmall && this.#judge(stored, meter, quotaBytes) === 'room') {
         meter.admittedBytes += bytes
-        meter.admittedHeldBytes += bytes + sizeOf(call) * OVERHEAD_BYTES
+        meter.admittedHeldBytes += bytes + recordsOf(call) * OVERHEAD_BYTES
         admitted.push(call)
       } else
         for (const one of singlesOf(call))
@@ -183,7 +183,8 @@ export class QuotaCheck {
     const mayGrow = !isAtCeiling(meter, quotaBytes)
     if (hasRoom) meter.admittedBytes += bytes
     else meter.callsWhileFull++
-    if (mayGrow) meter.admittedHeldBytes += (hasRoom ? bytes : Math.min(bytes, SMALL_GROWTH_BYTES)) + OVERHEAD_BYTES
+    const growthBytes = hasRoom ? bytes : Math.min(bytes, SMALL_GROWTH_BYTES)
+    if (mayGrow) meter.admittedHeldBytes += growthBytes + recordsOf(call) * OVERHEAD_BYTES
     const limits = hasRoom ? {} : limitsOf(call as AnyCall, meter, quotaBytes)
     const limited = withOptions(call, { ...limits, timeoutMs: Math.max(1, Math.floor(timeoutMs - waitedMs())) })
     this.#next.run([mayGrow ? limited : this.#explained(limited, meter)])
@@ -251,11 +252,22 @@ function addedBytesOf(call: Call): number {
     case 'execute':
       return sumOf(options.steps.filter(storesValue), ({ content }) => entryBytesOf(options.key, content))
     case 'transact':
-      if (options.program) return mayWrite(options) ? entryBytesOf(options.key) : 0
+      if (options.program) return mayWrite(options) ? programBytesOf(options) : 0
       return sumOf(options.ops.filter(storesValue), ({ key, content }) => entryBytesOf(key, content))
     default:
       return 0
   }
+}
+
+/** What a program writes is known only once it has run. Its arguments usually hold its values and its keys. */
+function programBytesOf({ keys, argumentBytes = 0 }: TransactOptions): number {
+  return Math.max(argumentBytes, sumOf(keys, entryBytesOf))
+}
+
+/** How many records the call is taken to add. */
+function recordsOf(call: Call): number {
+  const { method, options } = call as AnyCall
+  return method === 'transact' && options.program ? options.keys.length : sizeOf(call)
 }
 
 function storesValue({ op, content }: Step | KeyOperation): boolean {
