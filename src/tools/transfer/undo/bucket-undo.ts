@@ -4,6 +4,7 @@
 // it may have written is left as it is.
 
 import { lineOf } from '../../../support/export-record.ts'
+import { quote } from '../../command/text.ts'
 import { type Change, changesOf } from '../archive/stretch-changes.ts'
 import type { Bucket } from '../buckets.ts'
 import { writtenPrefixOf } from '../restore/key-filter.ts'
@@ -11,7 +12,7 @@ import { idOf, removeIntent, writeIntent } from './intents.ts'
 import { KeyUndo, stateOf } from './key-undo.ts'
 import { type BucketPlan, storedValuesOf, type UndoRun } from './plan.ts'
 import { revive } from './targets.ts'
-import { undoEach, undoTogether } from './writes.ts'
+import { NoRoomToLock, undoEach, undoTogether } from './writes.ts'
 
 /** Yields the lines of the values that `undoBucket` would replace or delete now. */
 export async function* replacedLines({ connection }: UndoRun, plan: BucketPlan): AsyncGenerator<string, void> {
@@ -26,10 +27,23 @@ export async function* replacedLines({ connection }: UndoRun, plan: BucketPlan):
 }
 
 export async function undoBucket(run: UndoRun, plan: BucketPlan): Promise<void> {
-  const { archive, connection } = run
-  const { stretch, fate } = plan.target
-  const bucket = fate === 'to-revive' ? await revive(connection, plan.target.bucket) : plan.target.bucket
-  const own = plan.needsIntent ? [await writeIntent(archive, stretch, plan.keys, plan.together !== null)] : []
+  const { target } = plan
+  const bucket = target.fate === 'to-revive' ? await revive(run.connection, target.bucket) : target.bucket
+  try {
+    await undoPlanned(run, plan, bucket)
+  } catch (error) {
+    if (!(error instanceof NoRoomToLock)) throw error
+    run.warn(
+      `the disks have no room for a transaction on the keys of ${quote(bucket.name)}, so they are deleted key by key; keep their writers stopped until that ends`,
+    )
+    plan.together = null
+    await undoPlanned(run, plan, bucket)
+  }
+}
+
+async function undoPlanned(run: UndoRun, plan: BucketPlan, bucket: Bucket): Promise<void> {
+  const { stretch } = plan.target
+  const own = plan.needsIntent ? [await writeIntent(run.archive, stretch, plan.keys, plan.together !== null)] : []
   for await (const changes of plannedChanges(plan)) {
     // A transaction has its records among its keys.
     const keys = plan.together ?? changes.filter((change) => !plan.isLaterRecord(change))

@@ -2,6 +2,7 @@
 
 import { type Failure, NOT_SENT } from '../../../clients/client/operations.ts'
 import { LEVEL_OF } from '../../../core/feature-levels.ts'
+import { NARROW_KEYS_MAX } from '../../../server/service/limits.ts'
 import { sizeOf } from '../../../support/export-record.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { quote } from '../../command/text.ts'
@@ -14,6 +15,9 @@ import { type BucketPlan, storedValuesOf, type UndoRun } from './plan.ts'
 import { LOCKED_BYTES_MAX } from './transaction-room.ts'
 
 const COMMITTED: Acknowledgement = { ok: true, status: 200, siblings: 1 }
+
+/** A transaction of many deletes has written nothing, because its locks need more room than the deletes alone. */
+export class NoRoomToLock extends Error {}
 
 export function undoEach(
   { connection, featureLevel }: UndoRun,
@@ -40,6 +44,7 @@ export async function undoTogether(
 ): Promise<void> {
   const readChecks = (): Promise<Check[]> => checksOfIdleKeys(run, plan, bucket, plan.room.keysMax - jobs.length)
   let checks = await readChecks()
+  let mayHaveCommitted = false
   const send: Send = async (store, writes) => {
     // After a transaction in doubt, one key that is back while another is due may be the work of another transaction.
     if (jobs.some(({ outcome }) => outcome !== null && outcome !== 'same')) throw changedMeanwhile(bucket)
@@ -48,6 +53,9 @@ export async function undoTogether(
     const deletions = writes.filter((write) => !isPut(write))
     const failure = await store.transact(writes.filter(isPut), deletions, checks)
     if (failure === null) return writes.map(() => COMMITTED)
+    mayHaveCommitted ||= failure.outcome === 'unknown'
+    const isWideDelete = deletions.length > NARROW_KEYS_MAX && deletions.length === writes.length
+    if (failure.code === 'storage-full' && isWideDelete && !mayHaveCommitted) throw new NoRoomToLock()
     // A check also fails if its value has expired.
     if (failure.code === 'precondition-failed') checks = await readChecks()
     const isAboutExpiry = writes.some((write) => isRefusedExpiry(write, failure))
