@@ -103,8 +103,10 @@ test('a bulk call on 300 keys runs key by key if their new or stored values are 
 test.for([
   ['storage-full', 'DEL $', ':0'],
   ['bucket-full', 'DEL $', ':0'],
+  ['value-lost', 'DEL $', ':0'],
+  ['bad-quorum', 'SET $ 1', expect.stringMatching(/^-ERR /)],
   ['bucket-full', 'SET $ 1', expect.stringMatching(/^-OOM .*nothing was written/)],
-] as const)('if its transaction gets %s, %s on 300 keys runs key by key unless it adds data', async (given) => {
+] as const)('if its transaction gets %s, %s on 300 keys runs key by key only if that can help', async (given) => {
   const [type, command, reply] = given
   const keys = keysOf(300)
   const { coordinator } = ports.nodes[0]!
