@@ -11,6 +11,12 @@ const GROUP_BYTES_MAX = { estimated: 64 * 2 ** 20, stale: 256 * 2 ** 20 } as con
  */
 const SAMPLES_MIN = 8
 const ASSUMED_SHARE = 1 / 4
+/**
+ * Within those limits, a wide transaction would need too many groups. So it trusts the sizes that it has seen for this
+ * many times as many unknown keys. Its own copies are a sample of each group, and end one that has large values early.
+ */
+const WIDE_GROWTH = 4
+const WIDE_GROUP_KEYS_MAX = 256
 
 /** Yields the keys in order. `bytesOf` is asked about a group's keys only when that group is needed. */
 export function* groupsOf(
@@ -35,11 +41,13 @@ export function* groupsOf(
 export class KeyGroups {
   readonly #valueBytesMax: number
   readonly #ownBytesOf: (key: string) => number | null
+  readonly #isWide: boolean
   #samples = 0
   #largestBytes = 0
 
   /** `ownBytesOf` returns null for a key of which this node has no copy. */
-  constructor(valueBytesMax: number, ownBytesOf: (key: string) => number | null) {
+  constructor(valueBytesMax: number, ownBytesOf: (key: string) => number | null, isWide: boolean = false) {
+    this.#isWide = isWide
     this.#valueBytesMax = valueBytesMax
     this.#ownBytesOf = ownBytesOf
   }
@@ -50,13 +58,14 @@ export class KeyGroups {
   }
 
   of(keys: readonly string[]): Iterable<readonly string[]> {
-    const keysMax = Math.ceil(GROUP_BYTES_MAX.stale / this.#valueBytesMax)
+    const keysMax = this.#isWide ? WIDE_GROUP_KEYS_MAX : Math.ceil(GROUP_BYTES_MAX.stale / this.#valueBytesMax)
     return groupsOf(keys, keysMax, (key) => this.#ownBytesOf(key) ?? this.#assumedBytes())
   }
 
   #assumedBytes(): number {
     const unseenBytes = this.#samples < SAMPLES_MIN ? this.#valueBytesMax * ASSUMED_SHARE : 0
     const leastBytes = this.#valueBytesMax * (GROUP_BYTES / GROUP_BYTES_MAX.estimated)
-    return Math.max(this.#largestBytes, unseenBytes, leastBytes)
+    const trustedBytes = this.#isWide ? GROUP_BYTES / (WIDE_GROWTH * this.#samples) : Infinity
+    return Math.max(this.#largestBytes, Math.min(trustedBytes, Math.max(unseenBytes, leastBytes)))
   }
 }

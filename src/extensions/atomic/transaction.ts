@@ -9,7 +9,7 @@
 // Nothing is released after a decision with an unknown outcome.
 
 import { growsTooMuch } from '../../core/quota.ts'
-import type { TransactionTooLarge, TransactOptions } from './model/operations.ts'
+import { NARROW_KEYS_MAX, type TransactionTooLarge, type TransactOptions } from './model/operations.ts'
 import { type KeyPlan, keyNameIn } from '../../dynamo/coordinator/plan.ts'
 import { isSmallerCollection } from '../key-commands/model/collections.ts'
 import { hasTagOf, type Lock, LOCK_ID_BYTES, NO_WRITES, type Write, writtenBytesOf } from './model/lock.ts'
@@ -139,6 +139,7 @@ export class Transaction {
   readonly #waitingPlan: KeyPlan
   readonly #body: TransactionBody
   readonly #startedAt: number
+  readonly #isWide: boolean
   readonly #groups: KeyGroups
   /** The keys that an earlier attempt found locked. */
   readonly #contended = new Set<string>()
@@ -157,7 +158,9 @@ export class Transaction {
     this.#waitingPlan = body.commitMs > 0 ? { ...plan, deadlineAt: plan.deadlineAt - body.commitMs } : plan
     this.#body = body
     this.#startedAt = deps.clock.monotonic()
-    this.#groups = new KeyGroups(body.valueBytesMax, (key) => deps.locks.ownBytesOf(plan, plan.name.bucket, key))
+    this.#isWide = body.keys.length > NARROW_KEYS_MAX
+    const ownBytesOf = (key: string): number | null => deps.locks.ownBytesOf(plan, plan.name.bucket, key)
+    this.#groups = new KeyGroups(body.valueBytesMax, ownBytesOf, this.#isWide)
   }
 
   async run(): Promise<TransactionEnd> {

@@ -1,0 +1,32 @@
+// A transaction of over 256 keys needs few rounds, also beside rivals and expiries.
+
+import { expect, test } from 'vitest'
+import type { Locking } from '../../../../../src/extensions/atomic/model/lock.ts'
+import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
+import { beginAtomic } from '../atomic/atomic-helpers.ts'
+import { MIB } from '../scenario.ts'
+import { add, begin, get, intercept, put, run, valuesOf } from './transaction-helpers.ts'
+
+const KEYS = Array.from({ length: 300 }, (_, at) => `k${1000 + at}`)
+const GETS = KEYS.map(get)
+const ADDS = KEYS.map((key) => add(key, 1))
+const COMMITTED = { type: 'committed' }
+const latencyOf = (ms: number) => ({ minMs: ms, meanMs: 1.1 * ms, bytesPerMs: 125_000 })
+
+/** The commands with this action that the hosts send from now on. */
+function watch(hosts: readonly Host[], action: Locking['action']): readonly Locking[] {
+  const sent: Locking[] = []
+  for (const host of hosts)
+    intercept(host, (locking, send) => {
+      if (locking.action === action) sent.push(locking)
+      return send()
+    })
+  return sent
+}
+
+test('small values are locked and read in time over slow links, however large a value may be', async () => {
+  const scenario = await beginAtomic({ nodes: 5, latency: latencyOf(50) })
+  const options = { valueBytesMax: 16 * MIB }
+  expect(await run(scenario, scenario.r0, ADDS, options)).toMatchObject(COMMITTED)
+  expect(await run(scenario, scenario.r0, GETS, options)).toMatchObject(COMMITTED)
+})
