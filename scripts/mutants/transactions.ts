@@ -18,8 +18,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   mutant('lock-resent', [
     edit(
       TRANSACTION,
-      'const reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)',
-      'let reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)\n    if (reply.mayApply) reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)',
+      'const reply = await locks.send(plan, this.#plan.name.bucket, sent)',
+      'let reply = await locks.send(plan, this.#plan.name.bucket, sent)\n    if (reply.mayApply) reply = await locks.send(plan, this.#plan.name.bucket, sent)',
     ),
   ]),
   mutant('attempt-id-reused', [edit(TRANSACTION, 'attempt: Buffer.from(', 'attempt: this.id ??= Buffer.from(')]),

@@ -37,6 +37,21 @@ export function* groupsOf(
   if (group.length > 0) yield group
 }
 
+/** Divides the keys into consecutive ranges. */
+export function rangesOf(
+  keys: readonly string[],
+  keysMax: number,
+  startsRange: (key: string, at: number) => boolean,
+): readonly (readonly [first: string, ...others: string[]])[] {
+  const ranges: [string, ...string[]][] = []
+  for (const [at, key] of keys.entries()) {
+    const last = ranges.at(-1)
+    if (last === undefined || last.length >= keysMax || startsRange(key, at)) ranges.push([key])
+    else last.push(key)
+  }
+  return ranges
+}
+
 /** Groups the keys of one transaction, whose sizes it learns only as it goes. */
 export class KeyGroups {
   readonly #valueBytesMax: number

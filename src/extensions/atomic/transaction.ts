@@ -5,7 +5,7 @@
 // A key that lacks a quorum, is stuck behind a lock or has too long a queue must not make the transaction's other keys
 // unusable too. So the attempt gives those up, and the transaction waits for that key while it holds nothing.
 //
-// Invariants: an attempt waits for a lock only while it holds nothing but smaller keys, so attempts cannot deadlock.
+// Invariants: an attempt that holds a larger key waits for a lock only briefly, so attempts cannot stay deadlocked.
 // Nothing is released after a decision with an unknown outcome.
 
 import { growsTooMuch } from '../../core/quota.ts'
@@ -33,7 +33,7 @@ import { sleep } from '../../support/ports/clock.ts'
 import type { CommandReply } from './model/messages.ts'
 import { BUCKET_FULL, NO_TALLY } from '../key-commands/job.ts'
 import type { ProposalBatchDeps } from './proposal-batch.ts'
-import { KeyGroups } from './key-groups.ts'
+import { KeyGroups, rangesOf } from './key-groups.ts'
 import type { Locks } from './locks.ts'
 import { type OptimisticRead, type OptimisticReadDeps, readOptimistically } from './optimistic-read.ts'
 
@@ -96,6 +96,11 @@ const ANCHOR_BYTES_MAX = 20 * 2 ** 20
  */
 const ONE_BY_ONE_KEYS_MAX = 16
 const SELECTIVE_ATTEMPTS_MAX = 3
+/**
+ * How long a wide attempt waits for a key while it holds larger ones: this long, or as long as some rounds of its locks
+ * take. The key's holder may be waiting for one of those larger keys.
+ */
+const BRIEF_WAIT = { msMin: 200, rounds: 3 } as const
 /** How often a transaction starts over after a command whose outcome is unknown. */
 const UNKNOWN_OUTCOMES_MAX = 3
 /** After a queue has refused it, a transaction pauses for about this share of its timeout, up to the limit. */
@@ -141,7 +146,10 @@ export class Transaction {
   readonly #startedAt: number
   readonly #isWide: boolean
   readonly #groups: KeyGroups
-  /** The keys that an earlier attempt found locked. */
+  /**
+   * The keys that an earlier attempt found locked. A wide transaction keeps only each attempt's first, because a rival
+   * may hold hundreds.
+   */
   readonly #contended = new Set<string>()
   /** The keys that have answered although this node reaches too few of their replicas. */
   readonly #reachedIndirectly = new Set<string>()
@@ -338,6 +346,7 @@ export class Transaction {
   async #lockAll(attempt: TransactionAttempt): Promise<TransactionEnd | null> {
     const { keys } = this.#body
     const isRetry = this.#attempts++ > 0
+    if (isRetry && this.#isWide) return this.#lockInRanges(attempt)
     const isSelective = keys.length > ONE_BY_ONE_KEYS_MAX && this.#attempts <= SELECTIVE_ATTEMPTS_MAX
     const locksOneByOne = keys.length <= 2 || (isRetry && !isSelective)
     const awaited = keys.filter((key, at) => at === 0 || locksOneByOne || this.#contended.has(key))
@@ -351,10 +360,52 @@ export class Transaction {
       const givenUp = this.#giveUpIfOutOfReach(attempt, group)
       if (givenUp !== null) return givenUp
       const ends = await Promise.all(group.map((key) => this.#lock(attempt, key, 'try-lock')))
+      const refused = group.find((_, at) => isRefusal(ends[at] ?? null))
+      if (refused !== undefined) this.#contended.add(refused)
       const end = ends.find((one) => one !== null)
       if (end !== undefined) return end
     }
     return null
+  }
+
+  /**
+   * Locks the keys of a wide transaction after a conflict. One by one, they would outlast the timeout. So it takes them
+   * in order, a range at a time: it waits for the range's first key, and then locks the others together. A key at which
+   * an attempt has failed starts a range in the next, and the ranges halve with each attempt, so it cannot starve.
+   */
+  async #lockInRanges(attempt: TransactionAttempt): Promise<TransactionEnd | null> {
+    const keysMax = NARROW_KEYS_MAX / 2 ** (this.#attempts - 2)
+    const startsRange = (key: string, at: number): boolean => at === 1 || this.#contended.has(key)
+    for (const [first, ...others] of rangesOf(this.#body.keys, keysMax, startsRange)) {
+      const end = this.#giveUpIfOutOfReach(attempt, [first]) ?? (await this.#lock(attempt, first, 'lock'))
+      if (end !== null || this.#body.failsOn(attempt.cells)) return end
+      for (const group of this.#groups.of(others)) {
+        const failure = this.#giveUpIfOutOfReach(attempt, group) ?? (await this.#lockTogether(attempt, group))
+        if (failure !== null) return failure
+      }
+    }
+    return null
+  }
+
+  /** Tries all locks at once, and then waits briefly for those that others hold. */
+  async #lockTogether(attempt: TransactionAttempt, keys: readonly string[]): Promise<TransactionEnd | null> {
+    const { clock } = this.#deps
+    const startedAt = clock.monotonic()
+    const tried = await Promise.all(keys.map((key) => this.#lock(attempt, key, 'try-lock')))
+    const failure = tried.find((end) => end !== null && !isRefusal(end))
+    if (failure) return failure
+    const now = clock.monotonic()
+    const waitMs = Math.max(BRIEF_WAIT.msMin, BRIEF_WAIT.rounds * (now - startedAt))
+    const plan = { ...this.#waitingPlan, deadlineAt: Math.min(this.#waitingPlan.deadlineAt, now + waitMs) }
+    const refused = keys.filter((_, at) => tried[at] !== null)
+    const ends = await Promise.all(refused.map((key) => this.#lock(attempt, key, 'lock', plan)))
+    const at = ends.findIndex((end) => end !== null)
+    if (at === -1) return null
+    this.#contended.add(refused[at] as string)
+    // The end of a brief wait says nothing about the key's queue or quorum, so the next attempt starts at once.
+    attempt.obstacle = null
+    const end = ends[at] as TransactionEnd
+    return end.type === 'failed' && end.reply.verdict === 'no-quorum' ? { type: 'failed', reply: GIVEN_UP } : end
   }
 
   /**
@@ -376,7 +427,7 @@ export class Transaction {
     return this.#deps.locks.reachOf(this.#plan, this.#plan.name.bucket, key)
   }
 
-  async #lock(attempt: TransactionAttempt, key: string, action: 'lock' | 'try-lock'): Promise<TransactionEnd | null> {
+  async #lock(attempt: TransactionAttempt, key: string, action: 'lock' | 'try-lock', plan: KeyPlan = this.#waitingPlan): Promise<TransactionEnd | null> {
     const { clock, locks } = this.#deps
     const { token, ageMs, reads, checks, mayAddData } = this.#body
     const { lock } = attempt
@@ -391,8 +442,8 @@ export class Transaction {
     const command = { steps: [step], token: isAnchor ? token : null, ageMs, locking, isBucketFull }
     const waitedMs = clock.monotonic() - this.#startedAt
     const sent = this.#attempts > 1 ? asRetry(command, waitedMs) : aged(command, waitedMs)
-    const reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)
-    if (reply.verdict === 'locked') this.#contended.add(key)
+    const reply = await locks.send(plan, this.#plan.name.bucket, sent)
+    if (reply.verdict === 'locked' && !this.#isWide) this.#contended.add(key)
     if (reply.verdict === 'locked' && action === 'lock') attempt.obstacle = { key, cause: 'refused' }
     if (reply.verdict !== 'done') {
       if (reply.mayApply) attempt.held.push(key)
@@ -491,6 +542,11 @@ export class Transaction {
     if (needsSpace && this.#full !== null) return { type: 'failed', reply: this.#full }
     return { writes, needsSpace, verdict: computed.verdict }
   }
+}
+
+/** Whether another attempt's lock has certainly kept the command from taking its own. */
+function isRefusal(end: TransactionEnd | null): boolean {
+  return end?.type === 'failed' && end.reply.verdict === 'locked' && !end.reply.mayApply
 }
 
 function exceedsQuota(

@@ -30,3 +30,28 @@ test('small values are locked and read in time over slow links, however large a 
   expect(await run(scenario, scenario.r0, ADDS, options)).toMatchObject(COMMITTED)
   expect(await run(scenario, scenario.r0, GETS, options)).toMatchObject(COMMITTED)
 })
+
+test('rivals with different anchors all commit', async () => {
+  const scenario = await beginAtomic({ nodes: 3, latency: latencyOf(10) })
+  const { cluster, r0 } = scenario
+  const rivals = cluster.hosts.map((host, at) => begin(host, [add(`a${at}`, 1), ...ADDS]))
+  expect(await cluster.time.runToCompletion(Promise.all(rivals))).toMatchObject(rivals.map(() => COMMITTED))
+  expect(await valuesOf(scenario, r0, 'k1000', 'k1299')).toEqual(['3', '3'])
+})
+
+test('it commits beside small transactions that keep locking its keys, and so do they', async () => {
+  const scenario = await beginAtomic({ nodes: 3, latency: latencyOf(10) })
+  const { cluster, r0, r1 } = scenario
+  const wide = { isOver: false }
+  const transfer = async (start: number): Promise<void> => {
+    for (let at = start; !wide.isOver; at += 37) {
+      const ops = [add(KEYS[at % KEYS.length]!, 1), add(KEYS[(7 * at + 1) % KEYS.length]!, -1)]
+      expect(await begin(r1, ops)).toMatchObject(COMMITTED)
+    }
+  }
+  const transfers = Promise.all([0, 80, 160, 240].map(transfer))
+  const outcome = await run(scenario, r0, ADDS)
+  wide.isOver = true
+  await cluster.time.runToCompletion(transfers)
+  expect(outcome).toMatchObject(COMMITTED)
+})
