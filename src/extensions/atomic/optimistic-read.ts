@@ -14,6 +14,7 @@
 
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import { hidesValue } from './model/lock.ts'
+import { NARROW_KEYS_MAX } from './model/operations.ts'
 import { isQuorum } from './model/paxos.ts'
 import { afterExpiry, type Cell, type Cells } from '../key-commands/model/steps.ts'
 import type { CommandTally } from '../key-commands/job.ts'
@@ -21,7 +22,7 @@ import type { ProposalBatchDeps } from './proposal-batch.ts'
 import type { KeyGroups } from './key-groups.ts'
 import type { Locks } from './locks.ts'
 import type { Register } from './model/register.ts'
-import { type PairReadDeps, readWithPeer } from './pair-read.ts'
+import { type PairRead, type PairReadDeps, readWithPeer } from './pair-read.ts'
 import type { Observation, Route } from './router.ts'
 
 export interface OptimisticReadDeps extends PairReadDeps, Pick<ProposalBatchDeps, 'nowMs'> {
@@ -40,7 +41,7 @@ export interface WantedKeys {
 
 export interface OptimisticRead {
   readonly cells: Cells
-  /** The time at which the keys had these states. No value had expired by then. */
+  /** The time at which the keys had these states. `readOptimistically` returns no value that had expired by then. */
   readonly nowMs: number
   /** The acceptors' answers for the first key. */
   readonly tally: CommandTally
@@ -53,23 +54,36 @@ type Pass = readonly Observation[]
 const PASSES_MAX = 3
 /** The fraction of the remaining time that the read may use. The rest is for the fallback to locks. */
 const TIME_SHARE = 3 / 4
+/** How often a wide read writes the expiries that it has found and starts over, which is far cheaper than its locks. */
+const EXPIRY_ROUNDS_MAX = 3
 const MISSING: Cell = { revision: 0, value: null }
 
 /**
  * Reads the keys without locks. Returns null if a key is locked or keeps changing, if its acceptors disagree, or if an
- * expiry must be written.
+ * expiry remains to be written.
  */
 export async function readOptimistically(
   deps: OptimisticReadDeps,
   plan: KeyPlan,
   wanted: WantedKeys,
 ): Promise<OptimisticRead | 'too-large' | null> {
-  const { keys, bytesMax, onlyMissing } = wanted
+  const { keys, bytesMax } = wanted
   // A client that reads what it has just written would otherwise meet its own locks.
   const releases = deps.locks.releasesOf(plan.name.bucket, keys)
   if (releases.size > 0) await Promise.allSettled(releases)
-  const pair = await readWithPeer(deps, plan, keys, bytesMax)
-  if (pair === null) return readInPasses(deps, plan, wanted)
+  for (let roundsLeft = keys.length > NARROW_KEYS_MAX ? EXPIRY_ROUNDS_MAX : 0; ; roundsLeft--) {
+    const pair = await readWithPeer(deps, plan, keys, bytesMax)
+    const read = pair === null ? await readInPasses(deps, plan, wanted) : readOfPair(deps, wanted, pair)
+    if (read === null || read === 'too-large') return read
+    const expired = [...read.cells].filter(([, cell]) => afterExpiry(cell, read.nowMs) !== cell)
+    if (expired.length === 0) return read
+    if (roundsLeft === 0) return null
+    // A plain read writes the expiry that it finds.
+    await Promise.all(expired.map(([key]) => deps.locks.untilReadable(plan, plan.name.bucket, key)))
+  }
+}
+
+function readOfPair(deps: OptimisticReadDeps, { keys, onlyMissing }: WantedKeys, pair: PairRead): OptimisticRead | null {
   const isUsable = pair.registers.every((register) => isUsableFor(onlyMissing, register))
   return isUsable ? readOf(keys, pair.registers, deps.nowMs(), pair.tally) : null
 }
@@ -137,8 +151,7 @@ function readOf(
   registers: readonly (Register | null)[],
   nowMs: number,
   tally: CommandTally,
-): OptimisticRead | null {
+): OptimisticRead {
   const cells = new Map(keys.map((key, at): [string, Cell] => [key, registers[at] ?? MISSING]))
-  const hasExpired = cells.values().some((cell) => afterExpiry(cell, nowMs) !== cell)
-  return hasExpired ? null : { cells, nowMs, tally }
+  return { cells, nowMs, tally }
 }

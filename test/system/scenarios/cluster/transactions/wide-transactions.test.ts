@@ -55,3 +55,16 @@ test('it commits beside small transactions that keep locking its keys, and so do
   await cluster.time.runToCompletion(transfers)
   expect(outcome).toMatchObject(COMMITTED)
 })
+
+test('a read writes the expiries that it finds, and takes no lock', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { cluster, r0 } = scenario
+  const expires = (at: number): boolean => at % 50 === 7
+  const puts = KEYS.map((key, at) => put(key, 'v', expires(at) ? { ttlMs: 1000 } : {}))
+  await run(scenario, r0, puts)
+  await cluster.time.runFor(1100)
+  const locks = watch([r0], 'lock')
+  const results = KEYS.map((_, at) => ({ type: expires(at) ? 'not-found' : 'found' }))
+  expect(await run(scenario, r0, GETS)).toMatchObject({ results })
+  expect(locks).toEqual([])
+})
