@@ -68,3 +68,15 @@ test('a read writes the expiries that it finds, and takes no lock', async () => 
   expect(await run(scenario, r0, GETS)).toMatchObject({ results })
   expect(locks).toEqual([])
 })
+
+test('the readers that meet its abandoned locks do not each fetch its record', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { cluster, r0, r1, r2 } = scenario
+  intercept(r0, ({ action }, send) => (action === 'release' ? new Promise(() => {}) : send()))
+  await run(scenario, r0, ADDS)
+  await scenario.kill(r0)
+  const resolves = watch([r1, r2], 'resolve')
+  const reads = await cluster.time.runToCompletion(Promise.all(GETS.map((one) => begin(r1, [one]))))
+  expect(reads).toMatchObject(KEYS.map(() => ({ results: [{ type: 'found' }] })))
+  expect(resolves.length).toBeLessThan(KEYS.length / 4)
+})
