@@ -371,10 +371,10 @@ export class Transaction {
   /**
    * Locks the keys of a wide transaction after a conflict. One by one, they would outlast the timeout. So it takes them
    * in order, a range at a time: it waits for the range's first key, and then locks the others together. A key at which
-   * an attempt has failed starts a range in the next, and the ranges halve with each attempt, so it cannot starve.
+   * an attempt has failed starts a range in the next, and the ranges halve with each such key, so it cannot starve.
    */
   async #lockInRanges(attempt: TransactionAttempt): Promise<TransactionEnd | null> {
-    const keysMax = NARROW_KEYS_MAX / 2 ** (this.#attempts - 2)
+    const keysMax = NARROW_KEYS_MAX / 2 ** Math.max(0, this.#contended.size - 1)
     const startsRange = (key: string, at: number): boolean => at === 1 || this.#contended.has(key)
     for (const [first, ...others] of rangesOf(this.#body.keys, keysMax, startsRange)) {
       const end = this.#giveUpIfOutOfReach(attempt, [first]) ?? (await this.#lock(attempt, first, 'lock'))
