@@ -83,7 +83,11 @@ export async function readOptimistically(
   }
 }
 
-function readOfPair(deps: OptimisticReadDeps, { keys, onlyMissing }: WantedKeys, pair: PairRead): OptimisticRead | null {
+function readOfPair(
+  deps: OptimisticReadDeps,
+  { keys, onlyMissing }: WantedKeys,
+  pair: PairRead,
+): OptimisticRead | null {
   const isUsable = pair.registers.every((register) => isUsableFor(onlyMissing, register))
   return isUsable ? readOf(keys, pair.registers, deps.nowMs(), pair.tally) : null
 }

@@ -427,7 +427,12 @@ export class Transaction {
     return this.#deps.locks.reachOf(this.#plan, this.#plan.name.bucket, key)
   }
 
-  async #lock(attempt: TransactionAttempt, key: string, action: 'lock' | 'try-lock', plan: KeyPlan = this.#waitingPlan): Promise<TransactionEnd | null> {
+  async #lock(
+    attempt: TransactionAttempt,
+    key: string,
+    action: 'lock' | 'try-lock',
+    plan: KeyPlan = this.#waitingPlan,
+  ): Promise<TransactionEnd | null> {
     const { clock, locks } = this.#deps
     const { token, ageMs, reads, checks, mayAddData } = this.#body
     const { lock } = attempt

@@ -64,18 +64,21 @@ test('an undo may exceed a quota', async () => {
   expect(await undo('--bucket files --bucket orders')).toMatchObject({ status: 0, restored: 2 })
 })
 
-test.for([300, 256])('if a full disk refuses the locks of %i created keys, only over 256 go one by one', async (count) => {
-  const node = await archivedNode()
-  const orders = await node.db.atomic<number>('orders')
-  await orders.set('kept', 1)
-  const { undo } = await around(node, () => orders.setMany(numbered('new', count, 1)))
-  const full = { ok: false, code: 'storage-full', message: 'full', outcome: 'not-applied', fault: 'request' } as const
-  const spy = vi.spyOn(KeyStore.prototype, 'transact').mockResolvedValue(full)
-  onTestFinished(() => spy.mockRestore())
-  const expected = count > 256 ? { status: 0, deleted: count, stderr: saying('key by key') } : { status: 1 }
-  expect(await undo('--bucket orders --prune')).toMatchObject(expected)
-  expect(await orders.getMany(['kept', 'new0'])).toEqual([1, count > 256 ? undefined : 1])
-})
+test.for([300, 256])(
+  'if a full disk refuses the locks of %i created keys, only over 256 go one by one',
+  async (count) => {
+    const node = await archivedNode()
+    const orders = await node.db.atomic<number>('orders')
+    await orders.set('kept', 1)
+    const { undo } = await around(node, () => orders.setMany(numbered('new', count, 1)))
+    const full = { ok: false, code: 'storage-full', message: 'full', outcome: 'not-applied', fault: 'request' } as const
+    const spy = vi.spyOn(KeyStore.prototype, 'transact').mockResolvedValue(full)
+    onTestFinished(() => spy.mockRestore())
+    const expected = count > 256 ? { status: 0, deleted: count, stderr: saying('key by key') } : { status: 1 }
+    expect(await undo('--bucket orders --prune')).toMatchObject(expected)
+    expect(await orders.getMany(['kept', 'new0'])).toEqual([1, count > 256 ? undefined : 1])
+  },
+)
 
 test('a bad deploy is undone while good writes go on, and none of them is lost', async () => {
   const node = await archivedNode()
