@@ -195,21 +195,25 @@ export class ClusterConnection implements Cluster, AsyncDisposable {
   }
 
   /** Repeats a request while it fails for a reason that may be temporary, and returns the last answer. */
-  async ask(request: Request | ((attempt: Attempt) => Request), retryMs?: number): Promise<Answer> {
+  async ask(request: Request | ((attempt: Attempt) => Request), retryMs?: number, route?: Route): Promise<Answer> {
     let answer: Answer | undefined
-    const last = await this.retry(async (attempt) => {
-      const { json, ...plain } = typeof request === 'function' ? request(attempt) : request
-      const headers = { ...plain.headers, 'content-type': 'application/json' }
-      const response = await attempt.send(
-        json === undefined ? plain : { ...plain, headers, body: JSON.stringify(json) },
-      )
-      answer = undefined
-      if (!response.ok) return [response]
-      answer = attempt.answerOf(response)
-      if (answer.status < 400) return []
-      const failure = explain(failureOfResponse(response), answer)
-      return failure.fault === 'request' ? [] : [{ ...failure, message: errorOf(answer).message }]
-    }, retryMs)
+    const last = await this.retry(
+      async (attempt) => {
+        const { json, ...plain } = typeof request === 'function' ? request(attempt) : request
+        const headers = { ...plain.headers, 'content-type': 'application/json' }
+        const response = await attempt.send(
+          json === undefined ? plain : { ...plain, headers, body: JSON.stringify(json) },
+        )
+        answer = undefined
+        if (!response.ok) return [response]
+        answer = attempt.answerOf(response)
+        if (answer.status < 400) return []
+        const failure = explain(failureOfResponse(response), answer)
+        return failure.fault === 'request' ? [] : [{ ...failure, message: errorOf(answer).message }]
+      },
+      retryMs,
+      route,
+    )
     if (answer === undefined) throw new CommandError(last?.message ?? '')
     return answer
   }

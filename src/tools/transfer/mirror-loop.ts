@@ -20,6 +20,8 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
+import type { Route } from '../../clients/client/retries/attempts.ts'
+import { feedRoute } from '../../clients/client/routing/feed-route.ts'
 import { bucketPath, feedRequest } from '../../clients/client/transport/http.ts'
 import { expectJson, problemIn } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
@@ -131,6 +133,7 @@ function failedOver({ name }: Bucket): CommandError {
 export class MirrorLoop {
   fullCopies = 0
   #isCaughtUp = false
+  #route: Route | undefined
   /** With `--once`: whether the source had hints when the second pass began. */
   hintsPending = false
   readonly parts: MirrorParts
@@ -372,7 +375,10 @@ export class MirrorLoop {
     const { from, source, options } = this.parts
     const query = { cursor: this.#state.cursor ?? undefined, shard: options.shard, limit }
     const path = `/v1/changes/${encodeURIComponent(source.name)}?skipLost=true`
-    const answer = await from.ask(from.connection.ask(feedRequest(path, query, waitMs)))
+    const { n } = source.settings
+    this.#route ??= feedRoute(source.name, typeof n === 'number' ? n : undefined)
+    const route = waitMs > 0 ? this.#route : undefined
+    const answer = await from.ask(from.connection.ask(feedRequest(path, query, waitMs), undefined, route))
     const { code, cause = 'unknown' } = problemIn(answer) ?? {}
     if (this.#state.cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor')) return `${code}: ${cause}`
     // A first page sets the generation of all later cursors, and a deleted bucket has no feed.

@@ -334,3 +334,30 @@ describe('the size of values', () => {
     expect(sizes.gatheringOf({ ...get, op: 'increment' })).toBeUndefined()
   })
 })
+
+test('a consumer of a feed that has caught up polls one node, and another when that fails', async () => {
+  const polled: number[] = []
+  let failed = -1
+  const answerOf = (at: number) => (): Answer => {
+    if (at === failed) return problem(503, 'not-ready', { outcome: 'not-applied' })
+    polled.push(at)
+    return { status: 200, body: { changes: [], cursor: 'c', more: false } }
+  }
+  const nodes = await Promise.all(times(4, (at) => stubNode(answerOf(at))))
+  for (const node of nodes) {
+    node.members = nodes.map(({ url }) => ({ name: url, status: url === node.url ? 'self' : 'alive' }))
+    node.preferenceLists = times(64, (partition) => times(3, (replica) => (partition + replica) % 4))
+    node.settings = { n: 3, r: 2, w: 2, conflict: 'lww' }
+  }
+  const db = await connect(nodes.map(({ url }) => url))
+  onTestFinished(() => db.close())
+  const pages = (await db.lww('b')).changes()
+  const nodesOfTenPolls = async (): Promise<number> => {
+    for (let count = 0; count < 10; count++) await pages.next()
+    return new Set(polled.slice(-10)).size
+  }
+  await expect.poll(nodesOfTenPolls).toBe(1)
+  failed = polled.at(-1) ?? -1
+  await expect.poll(nodesOfTenPolls).toBe(1)
+  expect(polled.at(-1)).not.toBe(failed)
+})

@@ -7,6 +7,8 @@ import { feedRequest, jsonReplyOf } from '../transport/http.ts'
 import { HiddenRecords, itemsOf, type ListedItem, type ListedPage } from './listing.ts'
 import { poll, type Poll, pollKey, type PollOptions } from '../keys/long-poll.ts'
 import { isRecord, malformed, type Success } from '../operations.ts'
+import type { Route } from '../retries/attempts.ts'
+import { feedRoute } from '../routing/feed-route.ts'
 import { withoutLowerQuorum } from '../session/advice.ts'
 import type { Session } from '../session/session.ts'
 import { nodeTimeoutMs, sendSingle } from '../requests/single-request.ts'
@@ -153,9 +155,14 @@ export function followFeed(
   const records = new HiddenRecords(session, bucket)
   // A page is kept until it is complete. Asking for it again could use up the token's rate before each further read.
   let received: ReceivedPage | null = null
+  let route: Route | undefined
   return follow(session, describe, options, async (polling) => {
     const atOnce = { ...polling, waitMs: 0 }
-    const page = (received ??= await poll(session, { describe, route: null, send }, isCaughtUp ? polling : atOnce))
+    if (route?.n === undefined) route = feedRoute(bucket, session.settings.known(bucket)?.n)
+    // A consumer that is behind spreads its pages over the nodes, and over the rate that its token has on each.
+    const page = (received ??= await (isCaughtUp
+      ? poll(session, { describe, route, send }, polling)
+      : poll(session, { describe, route: null, send }, atOnce)))
     for (const [key, context] of page.omitted) {
       const read: Poll<Success>['send'] = async (endpoint, _waitMs, timeoutMs, signal) => {
         // The context keeps the read from being older than the change.
