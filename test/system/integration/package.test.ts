@@ -388,6 +388,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     expect([...modules].sort()).toEqual([
       'clients/adapters',
       'clients/client',
+      'core/key-order.ts',
       'core/membership',
       'support/backoff.ts',
       'support/duration.ts',
