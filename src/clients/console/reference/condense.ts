@@ -37,7 +37,7 @@ export interface Operation {
 const FIRST = ['prefix', 'by', 'quorate-r', 'quorate-w', 'quorate-context', 'quorate-ttl']
 /** Programs send these, and people seldom do. */
 const FOLDED =
-  /^(?:trace(?:parent|state)|expect-cluster|x-idempotency-key|relaxLimits|content-encoding|if-(?:range|\w+-since)|quorate-(?:deadline|expires|retry-age|hedge-generation|fence|mirror|exceed-quota|expect-conflict|meta-\*))$/
+  /^(?:trace(?:parent|state)|expect-cluster|x-idempotency-key|relaxLimits|lines|content-encoding|if-(?:range|\w+-since)|quorate-(?:deadline|expires|retry-age|hedge-generation|fence|mirror|exceed-quota|expect-conflict|meta-\*))$/
 
 export function condensed(complete: Operation): Operation {
   const operation = withEnumerations(complete)
