@@ -84,6 +84,11 @@ export class Acceptor {
     return heldIn(this.#deps.storage.memtable.get(partition, bucket, key))
   }
 
+  /** The size of the stored record, which is a little larger than its register, and needs neither a copy nor decoding. */
+  recordBytesOf({ partition, bucket, key }: KeyName): number {
+    return this.#deps.storage.memtable.peek(partition, bucket, key)?.bytes.length ?? 0
+  }
+
   /** See `BootstrapState.predatesMove`. False if the members have changed since the address was made. */
   predatesMove(address: AtomicAddress, { lsn }: Stored): boolean {
     return this.whyNot(address) === null && this.#deps.bootstrap.predatesMove(lsn)

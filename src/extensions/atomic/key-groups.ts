@@ -16,7 +16,8 @@ const ASSUMED_SHARE = 1 / 4
  * many times as many unknown keys. Its own copies are a sample of each group, and end one that has large values early.
  */
 const WIDE_GROWTH = 4
-const WIDE_GROUP_KEYS_MAX = 256
+/** Each group costs a round trip. A larger one would wait for forwarding slots. */
+const WIDE_GROUP_KEYS_MAX = 512
 
 /** Yields the keys in order. `bytesOf` is asked about a group's keys only when that group is needed. */
 export function* groupsOf(

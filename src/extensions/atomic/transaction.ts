@@ -14,7 +14,6 @@ import { type KeyPlan, keyNameIn } from '../../dynamo/coordinator/plan.ts'
 import { isSmallerCollection } from '../key-commands/model/collections.ts'
 import { hasTagOf, type Lock, LOCK_ID_BYTES, NO_WRITES, type Write, writtenBytesOf } from './model/lock.ts'
 import { aged, asRetry, type Command } from './model/proposal.ts'
-import { decodeRegister } from './model/register.ts'
 import {
   afterExpiry,
   type Cell,
@@ -28,11 +27,12 @@ import {
   type StepResult,
 } from '../key-commands/model/steps.ts'
 import type { Eventually } from '../../core/receiver.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { CommandReply } from './model/messages.ts'
 import { BUCKET_FULL, NO_TALLY } from '../key-commands/job.ts'
-import type { ProposalBatchDeps } from './proposal-batch.ts'
+import { ownCopyOf, type ProposalBatchDeps } from './proposal-batch.ts'
 import { KeyGroups, rangesOf } from './key-groups.ts'
 import type { Locks } from './locks.ts'
 import { type OptimisticRead, type OptimisticReadDeps, readOptimistically } from './optimistic-read.ts'
@@ -195,13 +195,15 @@ export class Transaction {
   }
 
   #areOwnCopiesTooLarge(): boolean {
-    let bytes = 0
-    for (const key of this.#body.reads) {
-      const { register } = this.#deps.acceptor.held(keyNameIn(this.#plan, key))
-      bytes += (register && decodeRegister(register).value?.content.bytes.length) ?? 0
-      if (bytes > READ_BYTES_MAX) return true
+    const { acceptor } = this.#deps
+    const areTooLarge = (bytesOf: (name: KeyName) => number): boolean => {
+      let bytes = 0
+      return this.#body.reads.values().some((key) => (bytes += bytesOf(keyNameIn(this.#plan, key))) > READ_BYTES_MAX)
     }
-    return false
+    const valueBytesOf = (name: KeyName): number =>
+      ownCopyOf(acceptor.held(name)).register?.value?.content.bytes.length ?? 0
+    // A record contains its value, and is far cheaper to measure.
+    return areTooLarge((name) => acceptor.recordBytesOf(name)) && areTooLarge(valueBytesOf)
   }
 
   /**

@@ -347,7 +347,7 @@ export class QueuedTransaction {
       return { cause: 'lww-database', refusal: needsAtomic('MULTI', bucket) }
     if (this.#queued.some(({ command }) => command.kind === 'scan')) return { cause: 'scan', refusal: HAS_SCAN }
     const names = new Set<string | null>(watch?.revisions.keys())
-    for (const key of keys) names.add(key === null ? null : nameOfKey(key))
+    for (const key of keys) if (names.size <= 1) names.add(key === null ? null : nameOfKey(key))
     if (names.size > 1 || names.has(null)) return { cause: 'several-keys', refusal: UNWATCHED_KEY }
     if (keys.length <= ATOMIC_KEYS_MAX) return null
     const refusal = new ReplyError(`ERR an atomic transaction uses its key at most ${ATOMIC_KEYS_MAX} times`)

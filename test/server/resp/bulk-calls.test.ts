@@ -100,6 +100,17 @@ test('a bulk call on 300 keys runs key by key if their new or stored values are 
   expect(locks).not.toHaveBeenCalled()
 })
 
+test('stored values of exactly 16 MiB are deleted in one transaction, though their records are larger', async () => {
+  await using own = await InMemoryPorts.start()
+  client = await own.connect(0)
+  const keys = keysOf(512)
+  const value = 'v'.repeat(2 ** 24 / keys.length)
+  await exec(keys.map((key) => ['SET', key, value]))
+  const locks = vi.spyOn(Locks.prototype, 'send')
+  expect(await exec(each(keys, 'DEL $'))).toEqual(each(keys, ':1'))
+  expect(locks.mock.calls.filter(([, , { locking }]) => locking.action === 'decide')).toHaveLength(1)
+})
+
 test.for([
   ['storage-full', 'DEL $', ':0'],
   ['bucket-full', 'DEL $', ':0'],

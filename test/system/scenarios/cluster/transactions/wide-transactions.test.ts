@@ -31,6 +31,24 @@ test('small values are locked and read in time over slow links, however large a 
   expect(await run(scenario, scenario.r0, GETS, options)).toMatchObject(COMMITTED)
 })
 
+test.for([
+  [300, 3],
+  [1000, 4],
+] as const)('on three nodes, %i small values commit in %i round trips', async ([length, roundTrips]) => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r0 } = scenario
+  let unanswered = 0
+  let rounds = 0
+  intercept(r0, ({ action }, send) => {
+    if (action === 'release') return send()
+    if (unanswered++ === 0) rounds++
+    return send().finally(() => unanswered--)
+  })
+  const puts = Array.from({ length }, (_, at) => put(`k${at}`, 'v'))
+  expect(await run(scenario, r0, puts)).toMatchObject(COMMITTED)
+  expect(rounds).toBe(roundTrips)
+})
+
 test('rivals with different anchors all commit', async () => {
   const scenario = await beginAtomic({ nodes: 3, latency: latencyOf(10) })
   const { cluster, r0 } = scenario
