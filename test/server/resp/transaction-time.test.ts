@@ -15,7 +15,7 @@ const OVERLOADED = { type: 'rejected', reason: 'overloaded', detail: 'busy' }
 /** Returns a function that runs a script which has revealed its key, always on the same node. */
 function nodeWith(transact: (request: TransactRequest) => Promise<object>): () => Promise<string> {
   const shared = {
-    databases: { open: () => 'atomic' },
+    databases: { open: () => 'atomic', isStandby: () => false },
     programs: { sequenceOf: async () => null },
     service: {
       access: { tenantOf: () => undefined },
