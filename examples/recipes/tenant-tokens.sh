@@ -36,18 +36,21 @@ ask globex kv/tenant-acme/plan
 #> 200
 #> 403
 
-# A large write succeeds, and the token pays for it afterwards. Until then, that tenant gets 429 with `Retry-After`:
+# A large write succeeds, and the token pays for it afterwards. Until then, that tenant's large calls get 429 with
+# `Retry-After`, and its small calls still work:
 head -c 786432 /dev/zero > large.bin
 ask acme kv/tenant-acme/large -X PUT --data-binary @large.bin
+ask acme kv/tenant-acme/copy -X PUT --data-binary @large.bin
 ask acme kv/tenant-acme/plan
 ask globex kv/tenant-globex/plan -X PUT -d silver
 #> 201
 #> 429
+#> 200
 #> 201
 
-# The bucket is now above its quota, so that tenant gets 507 for a write that adds data. It can still read and delete:
+# The bucket is now above its quota, so that tenant gets 507 for a new key. It can still read and delete:
 patiently() { while code=$(ask "$@"); [ $code = 429 ]; do sleep 0.2; done; echo $code; }
-patiently acme kv/tenant-acme/order -X PUT -d tea
+patiently acme kv/tenant-acme/copy -X PUT --data-binary @large.bin
 ask globex kv/tenant-globex/order -X PUT -d tea
 patiently acme kv/tenant-acme/large -X DELETE
 #> 507
