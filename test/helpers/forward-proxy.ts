@@ -14,6 +14,8 @@ export interface ProxyOptions {
   /** What it answers if the server fails. squid has 503, and tinyproxy 500. */
   readonly failureStatus?: number
   readonly tls?: KeyPair
+  /** The proxy cannot reach the server on this port. */
+  readonly unreachablePort?: string
 }
 
 export interface ForwardProxy {
@@ -30,7 +32,7 @@ function endToEnd(headers: IncomingHttpHeaders): IncomingHttpHeaders {
 }
 
 export async function forwardProxy(options: ProxyOptions = {}): Promise<ForwardProxy> {
-  const { credentials, refusesTunnels = false, failureStatus = 503, tls } = options
+  const { credentials, refusesTunnels = false, failureStatus = 503, tls, unreachablePort } = options
   const seen: string[] = []
   const isAllowed = ({ headers }: IncomingMessage): boolean =>
     credentials === undefined || headers['proxy-authorization'] === `Basic ${btoa(credentials)}`
@@ -39,6 +41,7 @@ export async function forwardProxy(options: ProxyOptions = {}): Promise<ForwardP
     const [, port, path] = /^http:\/\/(?:127\.0\.0\.1|localhost):(\d+)(\/.*)$/.exec(incoming.url ?? '') ?? []
     if (!isAllowed(incoming)) return void response.writeHead(407, { 'proxy-authenticate': 'Basic' }).end('Who?')
     if (port === undefined) return void response.writeHead(403).end('Only loopback')
+    if (port === unreachablePort) return void response.writeHead(failureStatus).end()
     const { method, url } = incoming
     seen.push(`${method} ${url}`)
     const target = { host: '127.0.0.1', port, path, method, headers: endToEnd(incoming.headers) }
@@ -62,6 +65,7 @@ export async function forwardProxy(options: ProxyOptions = {}): Promise<ForwardP
     const port = /^127\.0\.0\.1:(\d+)$/.exec(incoming.url ?? '')?.[1]
     if (!isAllowed(incoming)) return refuse(407)
     if (refusesTunnels || port === undefined) return refuse(403)
+    if (port === unreachablePort) return refuse(failureStatus)
     seen.push(`CONNECT ${incoming.url}`)
     const back = connect(Number(port), '127.0.0.1', () => {
       front.write('HTTP/1.1 200 Connection established\r\n\r\n')

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
 import { MAIN, WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
+import { forwardProxy } from '../../helpers/forward-proxy.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
 
 const POLL = { interval: 100 }
@@ -101,7 +102,9 @@ test('a promotion exits with 4 while a mirror can go on through the members that
   const cli = (at: number, line: string) => runCli([...line.split(' '), '--url', cluster.node(at).url])
   await cli(0, 'bucket old mode=lww changesSeconds=1h')
   await cli(0, 'bucket new mode=lww standby=true')
-  const mirror = quorate('mirror --bucket old --into new', cluster.node(1).url)
+  // A mirror that reached node-0 would learn of the promotion there, and stop.
+  const proxy = await forwardProxy({ unreachablePort: new URL(cluster.node(0).url).port })
+  const mirror = quorate(`mirror --bucket old --into new --proxy ${proxy.url}`, cluster.node(1).url)
   await mirror.says('caught up')
   await cluster.partition([0], [1, 2])
   const { status, stdout, stderr } = await cli(0, 'bucket new standby=false --json')
