@@ -169,8 +169,8 @@ export function histories(
       }
       const seen = blind ? EMPTY_KEY_STATE : source
       const greatest = Math.max(0, ...seen.versions.map((v) => v.timestamp))
-      // Clocks may be slow or fast, so a write without a context can have any timestamp.
-      const timestamp = Math.max(hybridFromMs(late), greatest + later)
+      // Clocks may be slow or fast, so a write without a context can have any timestamp but the reserved 1.
+      const timestamp = Math.max(2, hybridFromMs(late), greatest + later)
       const content = { contentType: 'text/plain', meta: [], bytes: Buffer.of(counter) }
       // Only a write's first attempt is provisional.
       const isFirst = writes.every(({ version }) => version.token?.id !== token?.id)
