@@ -200,8 +200,9 @@ function* judgeOutcome(job: UndoRun): Violations {
 
   const keys = keysOf(undo).map((place) => ({ place, mode: modeOf(undo, place.bucket), ...fatesDuring(job, place) }))
   const guarded = undo.skipChanged ? [] : keys.filter(({ mode }) => mode === 'atomic')
-  // A list that chooses nothing to write splits no transaction.
-  const mayIgnore = ({ key }: Place): boolean => !hasWritten && undo.keysFrom?.includes(key) === false
+  // A list that chooses no key to write splits no transaction, even if the bucket is created again.
+  const hasWrittenKey = ownWrites(job).some(({ targets }) => targets.some(({ key }) => key !== undefined))
+  const mayIgnore = ({ key }: Place): boolean => !hasWrittenKey && undo.keysFrom?.includes(key) === false
   const blocking = guarded.find(({ place, fates }) => fates.every(stays) && !mayIgnore(place))
   if (blocking && (hasWritten || status !== 4))
     return yield ['1', `${named(blocking.place)} stays, so undo must write nothing and exit with 4`]
